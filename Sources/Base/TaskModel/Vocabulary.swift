@@ -100,3 +100,19 @@ package enum OutcomePart: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     /// The exception as a MessagePack map {class, message, bases}, for clients that cannot read pickles.
     case exceptionSummary = 5
 }
+
+/// Which tasks a cancellation ends, from the fewest to all.
+package enum CancelScope: Comparable, Sendable, BitwiseCopyable {
+    /// A task whose function may have been called goes on.
+    case unlessBegun
+    /// Such a task goes on if a worker has it. If it waits for another attempt, it ends as lost.
+    case unlessRunning
+    case evenIfRunning
+
+    /// From the flags of the record `cancel`.
+    package init(flags: UInt8) {
+        self = flags & 1 != 0 ? .evenIfRunning : flags & 2 != 0 ? .unlessBegun : .unlessRunning
+    }
+
+    package var flags: UInt8 { self == .evenIfRunning ? 1 : self == .unlessBegun ? 2 : 0 }
+}

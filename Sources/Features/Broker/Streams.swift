@@ -99,6 +99,12 @@ final class Streams: HostedService {
         }
     }
 
+    func clockWasSetBack(by step: Microseconds, _ host: ServiceHost) {
+        patienceEnd -= step
+        deadlines = deadlines.mapValues { $0 - step }
+        wakeUp = deadlines.values.min() ?? .max
+    }
+
     func leads(_ host: ServiceHost) { patienceEnd = host.now + Limits.streamReaderPatience }
 
     func decide(_ host: ServiceHost) {

@@ -48,7 +48,7 @@ package enum Action: Sendable, BitwiseCopyable {
     case conclude(TaskHandle, OutcomeStatus, OutcomeReason, cause: TaskHandle?)
     /// Send the task's outcome to its client. Internal tasks have no such action.
     case deliver(TaskHandle)
-    /// Tell the client that the task is running.
+    /// Tell the client that the task is running, or may have run, so that it cannot be cancelled any more.
     case notifyStarted(TaskHandle)
     /// Drop the arguments and the outcome of the task, which is not needed any more. Its handle becomes
     /// invalid.
@@ -81,5 +81,7 @@ package enum Action: Sendable, BitwiseCopyable {
         case ended(TaskHandle)
         case released
         case restarted
+        /// `Fact.mayHaveRun` or `Fact.suspended`.
+        case mark
     }
 }

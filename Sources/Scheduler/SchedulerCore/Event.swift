@@ -21,9 +21,16 @@ package enum Event: Sendable, BitwiseCopyable {
     case taskResumed(TaskHandle, attempt: UInt32)
     /// See `Gates.swift`.
     case gate(GateEvent)
-    /// A client or an operator cancels the task. Without `alsoRunning`, a running task is not affected. With
-    /// it, the task ends as cancelled, whatever its attempt still reports.
-    case cancelRequested(TaskHandle, alsoRunning: Bool)
+    /// A client or an operator cancels the task; see `Cancellation.swift`.
+    case cancelRequested(TaskHandle, CancelScope)
+    /// An attempt that does not count may have called the function of the task.
+    case taskMayHaveRun(TaskHandle)
+    /// The previous scheduler may have started tasks of which no worker will tell.
+    case attemptsUnknown
+    /// See `Suspensions.swift`. The number 0 resumes all tasks.
+    case suspendRequested(SessionHandle, upTo: UInt64)
+    /// The client is gone, and will not resume its suspended tasks.
+    case suspensionAbandoned(SessionHandle)
     /// The client will not use these outcomes again. Unknown sequence numbers are skipped.
     case released(SessionHandle, first: UInt64, count: UInt64)
     /// The client may not have received this outcome, because the scheduler was restarted.
@@ -88,6 +95,7 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
         static let retryable = Notes(rawValue: 1 << 0)
         static let held = Notes(rawValue: 1 << 1)
         static let largeArguments = Notes(rawValue: 1 << 2)
+        static let lacksMemory = Notes(rawValue: 1 << 3)
     }
 
     /// False for an exception that the task's `retry_on` does not include.
@@ -96,11 +104,13 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
     package var isHeld: Bool { notes.contains(.held) }
     /// Whether the arguments had at least `Limits.transferBytesMin`.
     var hasLargeArguments: Bool { notes.contains(.largeArguments) }
+    /// Whether its worker had no memory for the arguments.
+    package var lacksMemory: Bool { notes.contains(.lacksMemory) }
 
     package init(
         task: TaskHandle, attempt: UInt32, worker: WorkerHandle, status: OutcomeStatus, reason: OutcomeReason,
         codec: Codec, isRetryable: Bool = true, ranMicroseconds: UInt32, valueBytes: UInt32 = 0,
-        isHeld: Bool = false, argumentBytes: Int = 0
+        isHeld: Bool = false, argumentBytes: Int = 0, lacksMemory: Bool = false
     ) {
         self.task = task
         self.attempt = attempt
@@ -109,6 +119,7 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
         self.reason = reason
         self.codec = codec
         notes = isRetryable ? .retryable : []
+        if lacksMemory { notes.insert(.lacksMemory) }
         if isHeld { notes.insert(.held) }
         if argumentBytes >= Limits.transferBytesMin { notes.insert(.largeArguments) }
         self.ranMicroseconds = ranMicroseconds

@@ -62,6 +62,7 @@ package struct Scheduler: ~Copyable {
     // Workers
     var workers = WorkerTable()
     var blames = Blames()
+    var failing: [FailingWorker] = []
 
     // Values
     var heldValues = HeldValues()
@@ -109,8 +110,12 @@ package struct Scheduler: ~Copyable {
         case .taskResumed(let task, let attempt):
             let (task, attempt) = waiter(task, attempt)
             resumed(task, attempt)
-        case .cancelRequested(let task, let alsoRunning):
-            cancel(task, alsoRunning: alsoRunning, now: now, into: &actions)
+        case .cancelRequested(let task, let scope): cancel(task, scope, now: now, into: &actions)
+        case .taskMayHaveRun(let task): if isLive(task) { noteRun(of: task.row, into: &actions) }
+        case .attemptsUnknown:
+            for session in sessions.rows.indices { doubtRestored(of: SessionRow(session), into: &actions) }
+        case .suspendRequested(let session, let last): suspend(session, upTo: last, now: now, into: &actions)
+        case .suspensionAbandoned(let session): cancelSuspended(of: session, now: now, into: &actions)
         case .released(let session, let first, let count):
             released(session, first: first, count: count, into: &actions)
         case .outcomeWanted(let task):
@@ -166,6 +171,7 @@ package struct Scheduler: ~Copyable {
         if !blockedEarly.isEmpty { blockEarly(into: &actions) }
         if !sessions.closing.isEmpty { dropClosed(into: &actions) }
         if backends.isInUse { tendBackends(now: now) }
+        if !failing.isEmpty { endPausesOfFailingWorkers(now: now) }
         let isOnTime = fireTimers(now: now, into: &actions)
         if backends.isInUse { fallBack(now: now, into: &actions) }
         // While expired deadlines are left to be handled, nothing is started, because it could be one of the
@@ -198,7 +204,8 @@ package struct Scheduler: ~Copyable {
     /// timeouts by the worker.
     package var wakeUp: Instant? {
         if !sessions.closing.isEmpty || !shared.dirty.isEmpty && takeover.mayPlace { return .origin }
-        let wakeUp = min(unservedWakeUp, timers.heap.first?.at ?? .distantFuture, backends.wakeUp)
+        let wakeUp = min(
+            unservedWakeUp, timers.heap.first?.at ?? .distantFuture, backends.wakeUp, failingWakeUp)
         return wakeUp == .distantFuture ? nil : wakeUp
     }
 

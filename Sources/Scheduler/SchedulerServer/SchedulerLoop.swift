@@ -47,11 +47,10 @@ package struct SchedulerLoop: ~Copyable {
         signal: StopSignal, logger: Logger, store: any CommitStore, trouble: String?, now: Instant
     ) {
         let state = StateLog(store, CommitWriter(configuration))
-        let (requirements, backends) = (RequirementTable(), BackendTable())
-        (self.acceptor, leadership) = (acceptor, Leadership(trouble: trouble))
         tables = Tables(configuration, logger, keepsFacts: state.isDurable, now: now)
-        objects = ObjectTables(tables)
-        let (history, losses) = (TaskHistory(tables), WorkerLosses(tables))
+        (self.acceptor, leadership, objects) = (acceptor, Leadership(trouble: trouble), ObjectTables(tables))
+        let (requirements, backends, history) = (RequirementTable(), BackendTable(), TaskHistory(tables))
+        let (losses, suspensions) = (WorkerLosses(tables), SuspendRequests(tables, state))
         telemetry = Telemetry(tables, acceptor, backends, history)
         outbox = Outbox(tables, backends, telemetry)
         let placements = Placements(tables, leadership, requirements, backends)
@@ -81,7 +80,8 @@ package struct SchedulerLoop: ~Copyable {
         let recorder = Recorder(tables, state, leadership, backends, objects, results, hosting)
         let runner = ActionRunner(
             tables, objects, history, telemetry, losses, outbox, definitions, causes, actors, payloads,
-            lineages, results, readers, outcomes, assigner, staging, ends, traffic, shortages, recorder)
+            lineages, results, readers, outcomes, assigner, staging, ends, traffic, shortages, recorder,
+            hosting)
         let departures = Departures(tables, state, objects, telemetry, losses, definitions, chunks, hosting)
         let batches = LeftSessions(
             tables, acceptor, state, telemetry, definitions, results, hosting, runner, departures)
@@ -94,7 +94,7 @@ package struct SchedulerLoop: ~Copyable {
             hosting, departures, batches, returning, watch)
         let clientRecords = ClientRecords(
             tables, leadership, objects, outbox, placements, definitions, actors, payloads, results, readers,
-            chunks, outcomes, values, ends, shortages, hosting, batchRequests)
+            chunks, outcomes, values, ends, shortages, hosting, batchRequests, suspensions)
         let workerRecords = WorkerRecords(
             tables, history, telemetry, outbox, ends, traffic, hosting, batches, returning, watch)
         input = PeerInput(
@@ -106,7 +106,7 @@ package struct SchedulerLoop: ~Copyable {
             results, values, hosting, recorder, runner, departures, batches)
         recovery = Recovery(
             tables, acceptor, state, leadership, objects, telemetry, readers, values, hosting, recorder,
-            runner, departures, batches, batchRequests, returning, joining, jobs, restorer)
+            runner, departures, batches, batchRequests, returning, joining, jobs, restorer, suspensions)
         shutdown = Shutdown(
             tables, acceptor, signal, state, leadership, objects, telemetry, results, chunks, returning)
         desk = ControlDesk(

@@ -115,6 +115,7 @@ final class Shutdown: Part {
         if !signal.isUrgent, now < until, canFinish || !isDelivered { return }
         if unfinished > 0 {
             logger.warning("scheduler ends with unfinished tasks", metadata: ["tasks": "\(unfinished)"])
+            for client in clients { warnOfDroppedTasks(of: client) }
         }
         if state.isDurable { return handOver(until: now + configuration.stopTimeout, frames: nil) }
         closePassingClients()

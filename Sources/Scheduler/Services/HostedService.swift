@@ -41,6 +41,8 @@ package protocol HostedService: AnyObject {
     func taskEnded(_ task: TaskID, _ end: TaskEnd, _ host: ServiceHost)
     /// Its part in a worker has sent this.
     func take(_ message: [UInt8], from worker: SessionID, _ host: ServiceHost)
+    /// What waits for a duration must not wait longer because of this.
+    func clockWasSetBack(by step: Microseconds, _ host: ServiceHost)
     /// Called once in each turn, after all input.
     func decide(_ host: ServiceHost)
 }
@@ -53,6 +55,7 @@ extension HostedService {
     package func ownerLeft(_ owner: Owner, _ host: ServiceHost) {}
     package func taskEnded(_ task: TaskID, _ end: TaskEnd, _ host: ServiceHost) {}
     package func take(_ message: [UInt8], from worker: SessionID, _ host: ServiceHost) {}
+    package func clockWasSetBack(by step: Microseconds, _ host: ServiceHost) {}
     package func decide(_ host: ServiceHost) {}
 }
 

@@ -4,6 +4,11 @@
 package import TaskModel
 package import Wire
 
+extension Limits {
+    /// Less than this between the two clocks is no step: they are not read at the same moment.
+    package static let clockStepMin: Microseconds = 2_000_000
+}
+
 extension ServiceHost {
     package var names: [String] { services.map(\.name) }
 
@@ -131,9 +136,12 @@ extension ServiceHost {
 
     package var watchesAttempts: Bool { !attempts.isEmpty }
 
-    /// Gives up what is held by attempts that have ended.
-    package func checkAttempts(isRunning: (AttemptID) -> Bool) {
-        let ended = attempts.filter { $0.attempt.map(isRunning) == false }.sorted()
+    package func watchesAttempts(of task: TaskID) -> Bool { !attempts.isEmpty && attempts[task] != nil }
+
+    /// Gives up what is held by attempts that have ended: those of one task, or all.
+    package func checkAttempts(of task: TaskID? = nil, isRunning: (AttemptID) -> Bool) {
+        let watched = task.map { Array(attempts[$0] ?? []) } ?? Array(attempts.values.joined())
+        let ended = watched.filter { $0.attempt.map(isRunning) == false }.sorted()
         let failure = ServiceFailure(.cancelled, "the task that made this call has ended")
         for owner in ended {
             cancel(callers[owner.session]?.open.values.filter { $0.owner == owner } ?? [], failure)
@@ -156,11 +164,22 @@ extension ServiceHost {
     }
 
     private func end(_ owner: Owner) {
-        attempts.remove(owner)
+        if let task = owner.attempt?.task {
+            attempts[task]?.remove(owner)
+            if attempts[task]?.isEmpty == true { attempts[task] = nil }
+        }
         for service in services { service.ownerLeft(owner, self) }
     }
 
     // MARK: Turns
+
+    /// Sets `now` and `instant`.
+    package func setTime(_ time: Microseconds, at moment: Instant) {
+        let lost = now + (moment - instant).nanoseconds / 1_000 - time
+        let wasSetBack = now != 0 && lost > Limits.clockStepMin
+        (now, instant) = (time, moment)
+        for service in services where wasSetBack { service.clockWasSetBack(by: lost, self) }
+    }
 
     package func decide() {
         for service in services { service.decide(self) }

@@ -12,11 +12,11 @@ package import Wire
 package enum ServiceEffect {
     case reply(ServiceReply, to: Caller)
     /// Submit this task, unless it exists. In any case, `taskEnded` must follow.
-    case run(Job, sequence: UInt64, arguments: EncodedValue)
+    case run(Job, sequence: UInt64, arguments: EncodedValue, isRepeated: Bool)
     /// Drop the outcome of a task of a job.
     case release(TaskID)
-    /// Stop a task of a job, also if it runs.
-    case cancel(TaskID)
+    /// Cancel a task of a job.
+    case cancel(TaskID, CancelScope)
     case closeJob(SessionID)
     /// Send this to a worker, unless it has left.
     case message(ServiceMessage, to: SessionID)
@@ -47,7 +47,7 @@ package final class ServiceHost {
     var receipts = Receipts()
     /// The owners that may hold something, by their sessions, and the attempts among them.
     var owners: [SessionID: Set<Owner>] = [:]
-    var attempts: Set<Owner> = []
+    var attempts: [TaskID: Set<Owner>] = [:]
 
     /// The number of entries that were written, and of those that are stored.
     package private(set) var written: UInt64 = 0
@@ -160,12 +160,13 @@ package final class ServiceHost {
     /// The services will be told when this owner ends. The owners of calls are watched without this.
     package func watch(_ owner: Owner) {
         guard owners[owner.session, default: []].insert(owner).inserted else { return }
-        if owner.attempt != nil { attempts.insert(owner) }
+        if let task = owner.attempt?.task { attempts[task, default: []].insert(owner) }
     }
 
     /// Runs the task of a run that has been recorded.
-    package func run(_ job: Job, sequence: UInt64, arguments: EncodedValue) {
-        hold(.run(job, sequence: sequence, arguments: arguments))
+    /// - Parameter isRepeated: whether an earlier leader may have done so.
+    package func run(_ job: Job, sequence: UInt64, arguments: EncodedValue, isRepeated: Bool = false) {
+        hold(.run(job, sequence: sequence, arguments: arguments, isRepeated: isRepeated))
     }
 
     /// Sends a message to the part of a service in a worker. It is lost if the session of the worker ends.

@@ -18,7 +18,7 @@ package struct KeptOutcome: Sendable {
 /// A service that needs to know more about its tasks than that they have ended.
 package protocol TaskFollower: HostedService {
     func follows(_ task: TaskID) -> Bool
-    /// It may be told twice, and is not told of attempts that end within milliseconds.
+    /// The task is running, or may have run. It may be told twice, and as late as the end of the task.
     func attemptStarted(_ attempt: AttemptID, _ host: ServiceHost)
     /// It comes before `taskEnded`, unless the task was not run.
     func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost)
@@ -34,8 +34,8 @@ extension ServiceHost {
         followers.first { $0.follows(task) }?.keep(outcome(), of: task, self)
     }
 
-    /// Stops the task of a run, also if it has started. Its end is reported as usual.
-    package func cancel(task: TaskID) { hold(.cancel(task)) }
+    /// Its end is reported as usual. If the request comes too late, its start is.
+    package func cancel(task: TaskID, _ scope: CancelScope) { hold(.cancel(task, scope)) }
 
     /// Closes the session of a job that has no runs, and is in no `JobTable`.
     package func close(job: Job) { hold(.closeJob(job.session)) }

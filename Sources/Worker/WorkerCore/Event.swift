@@ -110,4 +110,6 @@ package enum Event: Sendable, BitwiseCopyable {
     case probed(AttemptHandle, ExecutorIndex, ExecutorActivity)
     /// The executor is about to be reported dead, and was last running the initializer of this session.
     case initializerEnded(SessionID, in: ExecutorIndex)
+    /// The executor is about to be reported dead, and has begun nothing; see `hasBegunNothing`.
+    case executorWasIdle(ExecutorIndex)
 }

@@ -1,7 +1,7 @@
 // The lifecycle of executors: starting, ready, killed, dead. The pipeline of a killed executor stays
 // unchanged until its death is confirmed, because only then is its slot free.
 
-import TaskModel
+package import TaskModel
 
 /// How a process ended, as far as it matters for its attempts.
 struct ExecutorEnd {
@@ -29,6 +29,7 @@ extension WorkerStateMachine {
         executors[executor.int].initializing = nil
         executors[executor.int].affinity = nil
         executors[executor.int].wasCrowded = false
+        executors[executor.int].wasIdle = false
         executors[executor.int].endsWhenIdle = false
         executors[executor.int].surplusUntil = .distantFuture
         executors[executor.int].environment = .own
@@ -40,6 +41,7 @@ extension WorkerStateMachine {
         case .starting:
             executors[executor.int].phase = .ready
             executors[executor.int].failures = 0
+            executors[executor.int].hasHungAtStart = false
         case .absent, .ready, .killed, .dead:
             break
         }
@@ -90,11 +92,22 @@ extension WorkerStateMachine {
         !slots[number].pipeline.isEmpty && slots[number].executor == executor
     }
 
+    /// Whether an executor that has died between two tasks has begun no attempt of its pipeline. If its last
+    /// task is still there, the outcome was lost, and so were those before it.
+    package func hasBegunNothing(_ executor: ExecutorIndex, after last: TaskID) -> Bool {
+        let ended = executors[executor.int]
+        guard ended.isReady, shape.kinds[ended.kind]?.capacity == 1, ended.busy == 1 else { return false }
+        var index = slots[Int(ended.slot)].pipeline.head
+        while index != .none, attempts[index].id.task != last { index = attempts[index].next }
+        return index == .none
+    }
+
     mutating func executorDied(_ executor: ExecutorIndex, now: Instant, into actions: inout [Action]) {
         executors[executor.int].isOutdated = false
         switch executors[executor.int].phase {
         case .starting, .killed(.start):
             executors[executor.int].failures += 1
+            if case .killed = executors[executor.int].phase { executors[executor.int].hasHungAtStart = true }
             let delay = restartDelay(after: executors[executor.int].failures)
             executors[executor.int].phase = .dead(restart: now + delay)
         case .ready:
@@ -171,6 +184,9 @@ extension WorkerStateMachine {
             switch phase {
             case .sent:
                 settleUnstarted(index, into: &actions)
+            case .running where executors[end.executor.int].wasIdle:
+                // It is not queued here again, because its arguments may have been too much for the process.
+                settleVictim(index, .unservable, end, into: &actions)
             case .running where attempts[index].isBatched && end.isCausedByRunning:
                 // The attempt that was marked had ended before, with its outcome waiting for this one.
                 settleCulprit(index, end, into: &actions)

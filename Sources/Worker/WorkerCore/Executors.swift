@@ -32,6 +32,8 @@ struct Executor: Sendable, BitwiseCopyable {
     var phase = ExecutorPhase.absent
     /// The number of failed starts since the last successful one.
     var failures = 0
+    /// Whether one of these starts was killed. Further ones would keep tasks waiting for minutes.
+    var hasHungAtStart = false
     /// The session whose initializer was running when it died.
     var initializing: SessionID?
     /// What all attempts that this process has received have in common; nil before the first attempt.
@@ -39,6 +41,8 @@ struct Executor: Sendable, BitwiseCopyable {
     var environment = EnvironmentID.own
     /// Whether it ran more than one attempt when it was killed.
     var wasCrowded = false
+    /// Whether it has died by itself before it began any attempt of its pipeline.
+    var wasIdle = false
     /// Whether the process is useless once it is idle, because its owner needs it no more.
     var endsWhenIdle = false
     /// Whether it gets no further attempt; see `OutdatedExecutors.swift`.

@@ -116,12 +116,12 @@ extension WorkerStateMachine {
     }
 
     /// Fails all queued attempts of a kind if no executor can run them, because the worker does not offer
-    /// that kind or because all starts have failed. Otherwise they would wait forever.
+    /// that kind or because all starts have failed. The scheduler then tries other workers.
     mutating func failUnservable(_ kind: ExecutorKind, into actions: inout [Action]) {
         guard !queues[kind].isEmpty else { return }
         var failing: ExecutorIndex?
         for place in executors.indices where executors[place].kind == kind && executors[place].served > 0 {
-            if executors[place].failures < Limits.executorStartFailuresMax {
+            if executors[place].failures < Limits.executorStartFailuresMax, !executors[place].hasHungAtStart {
                 guard executors[place].isAbsent else { return }
             } else {
                 failing = failing ?? ExecutorIndex(place)

@@ -203,6 +203,7 @@ package struct WorkerStateMachine: ~Copyable {
             probed(handle, executor, activity, now: now, into: &actions)
         case .initializerEnded(let session, let executor):
             executors[executor.int].initializing = session
+        case .executorWasIdle(let executor): executors[executor.int].wasIdle = true
         }
     }
 

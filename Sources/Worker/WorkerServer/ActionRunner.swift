@@ -63,6 +63,7 @@ extension WorkerLoop {
         } catch {
             logger.error("an executor cannot be started", metadata: ["why": "\(error)"])
             let why = "no executor can be started: \(error)"
+            executors.noteStartError(why, of: executor)
             packages.executorFailedToStart(in: environment, why, poller, now: now)
             tendPackages()
             absorb(.executorDied(executor))
@@ -115,9 +116,10 @@ extension WorkerLoop {
             if !tail.standardOutput.isEmpty { parts.append((.standardOutput, tail.standardOutput)) }
             if !tail.standardError.isEmpty { parts.append((.standardError, tail.standardError)) }
         }
-        let detail = configuration.describe(status, reason, attempt, process)
+        let detail = configuration.describe(
+            status, reason, attempt, process, startError: executor.flatMap { executors.startErrors[$0] })
         if reason == .initializerFailed, let executor {
-            definitions.breakSession(attempt.task.session, core.kind(of: executor), because: detail)
+            definitions.breakSession(attempt.task.session, core.kind(of: executor), because: detail, now: now)
         }
         selfWatch.outcomes.increment()
         link.conclude(attempt, status, reason, detail, parts: parts)

@@ -158,7 +158,7 @@ def test_a_job_is_cancelled_wherever_it_is(client):
     eventually(lambda: running.status().state == "running", "it runs")
     assert "gpu" in eventually(lambda: homeless.status().error, "it says why it waits")
     for job in (running, homeless, client.enqueue(abs, 1, delay=3600)):
-        assert job.cancel()
+        assert job.cancel() is (job is not running)
         with pytest.raises(CancelledError):
             job.result(SECONDS)
         assert job.status().state == "cancelled"

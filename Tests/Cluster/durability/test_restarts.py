@@ -38,7 +38,7 @@ def test_futures_of_all_kinds_resolve_after_a_kill(cluster: Cluster) -> None:
     client.flush(DEADLINE_SECONDS)
 
     cluster.kill("up")
-    assert cancelled.cancel()
+    assert cancelled.cancel(running=True)
     length = client.submit(len, value)
     prepared = client.submit(tasks.prepared_after, 0, dependent)
     with pytest.raises(FutureTimeoutError, match="has accepted"):

@@ -224,6 +224,10 @@ class Executor:
             codec, result_codec, mode, buffers, dependencies = rest
         if session in self._setups.broken:
             self._finish(*endings.of_failed_setup(self._setups.broken[session]))
+            if self._actor_of is None and self._setups.may_work_now(session):
+                raise state.RestoreError(
+                    "an initializer has failed here, and is tried again in a new process"
+                )
             return
         if THREAD_HOST <= mode <= ACTOR_HOST:
             self._begin_host(mode, (kind, session, function, payload, rest))

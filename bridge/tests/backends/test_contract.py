@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from backend_engines import SECONDS, STOPPING
 from backend_tasks import function_of_main, hold, started
+from kit.cancelling import check_answers
 from kit.cluster import eventually
 
 import isthmus
@@ -189,6 +190,19 @@ def test_a_cancelled_task_never_starts(client: TaskView, cluster: Cluster, tmp_p
     assert {future.result(SECONDS) for future in running} == set(started(tmp_path))
     assert client.submit(abs, -1).result(SECONDS) == 1
     assert len(started(tmp_path)) == 2
+
+
+@pytest.mark.full
+def test_cancel_tells_the_truth_in_a_backlog(client: TaskView, tmp_path: Path) -> None:
+    def note(log, number):
+        with open(log, "a") as file:
+            file.write(f"{number}\n")
+        time.sleep(0.005)
+        return number
+
+    futures = [client.submit(note, str(tmp_path / "log"), number) for number in range(MANY)]
+    futures[100].result(SECONDS)
+    check_answers(futures, [future.cancel() for future in futures], tmp_path / "log")
 
 
 @pytest.mark.full

@@ -6,6 +6,7 @@ import copy
 import pickle
 import sys
 from collections.abc import Callable
+from concurrent.futures import CancelledError
 from typing import Any, Final, TypeVar
 
 from isthmus_bridge.graphs import Listing
@@ -144,7 +145,7 @@ class Submitter:
             links = len(dependencies) if dependencies else 0
             if (
                 buffers or links > limits.DEPENDENCIES_PER_TASK_MAX or count >= limits.INLINE_BYTES_MAX
-                or self._running is not None or hooks
+                or self._running is not None or hooks or (dependencies and 0 in dependencies)
             ):  # fmt: skip
                 payload = wire.Payload(wire.PICKLE, data, buffers or ())
                 return self.add(number, options, wire.KIND_PYTHON, payload, dependencies or [])
@@ -267,6 +268,8 @@ class Submitter:
                 f"{len(dependencies)} futures among the arguments of one task, more than "
                 f"dependencies_per_task_max ({limits.DEPENDENCIES_PER_TASK_MAX})"
             )
+        if 0 in dependencies:
+            return self.failed(CancelledError("a future among its arguments was cancelled"), late)
         outbox, ledger = self._outbox, self._ledger
         future: Future[Any] | None = None
         try:

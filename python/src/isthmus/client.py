@@ -367,7 +367,8 @@ class Client(View, Executor):  # type: ignore[misc]
     def cancel_all(self, *, running: bool = False) -> None:
         """Cancel all tasks of this client that have not started; with `running`, also those that are running.
 
-        Iterators of `map` end with `CancelledError`. The client can still be used afterwards.
+        Iterators of `map` end with `CancelledError`. The client can still be used afterwards. Without
+        `running`, a task that may have run and waits for another attempt ends with `TaskLost`.
         """
         self._connection.cancel_all(running=running)
 

@@ -154,9 +154,9 @@ class Future(Entry[T], pickling.Dependency):
     # The interface of concurrent.futures.
 
     def cancel(self, *, running: bool = False) -> bool:
-        """Cancel the task if it has not started. Returns whether the future is now cancelled.
+        """Cancel the task if it has not begun. True means that its function is never called.
 
-        This does not wait for the cluster, so a task that has started in the last 60 ms may still run.
+        This waits up to 5 s for the answer of the cluster. In case of doubt, it returns False.
 
         With `running`, a running task is stopped too: by an exception inside it, then by killing its
         executor. This also happens when an asyncio future that wraps this one is cancelled, unless the task
@@ -332,6 +332,9 @@ class Future(Entry[T], pickling.Dependency):
         """The sequence number of the task, for use as a dependency of another task of `client`."""
         if self._owner is not client:
             raise TypeError(f"{self!r} belongs to another client or a lost session: pass its result instead")
+        if self._state == CANCELLED_AND_NOTIFIED and self._head is None:
+            # The task may have had a value before the request reached it. `Submitter.add` knows this number.
+            return 0
         if not self.sequence:
             raise self._data
         self._is_passed_on = True

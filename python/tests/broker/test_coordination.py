@@ -112,3 +112,18 @@ def test_an_event(cluster):
     assert event.wait(0)
     event.clear()
     assert not event.wait(0)
+
+
+def test_the_lock_of_a_task_that_has_returned_is_free_at_once(cluster):
+    lock = cluster.lock("never released")
+
+    def take(*_after):
+        return lock.acquire(timeout=0).token
+
+    chain = [cluster.submit(take)]
+    for _ in range(100):
+        chain.append(cluster.submit(take, chain[-1]))
+    chain[-1].result(30)
+    for _ in range(30):
+        cluster.submit(take).result(30)
+        lock.acquire(timeout=0).release()

@@ -159,7 +159,7 @@ def test_small_records_are_written(case: Case) -> None:
     elif "arguments" in value:
         made = wire.setup(value["function"], payload(value["arguments"]))
     elif "sequence" in value:
-        made = wire.cancel(value["sequence"], running=bool(case.get("flags")))
+        made = wire.cancel(value["sequence"], case.get("flags", 0))
     else:
         made = wire.forget_function(value["function"])
     assert made == raw(case)
@@ -168,6 +168,11 @@ def test_small_records_are_written(case: Case) -> None:
 @pytest.mark.parametrize("case", cases("forgetOptions"))
 def test_options_are_forgotten(case: Case) -> None:
     assert wire.forget_options(case["value"]["options"]) == raw(case)
+
+
+@pytest.mark.parametrize("case", cases("suspend"))
+def test_a_suspension_is_written(case: Case) -> None:
+    assert wire.suspend(**case["value"]) == raw(case)
 
 
 def test_a_want_is_written() -> None:

@@ -26,6 +26,8 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case batchReport = 24
     case reply = 25
     case forgetOptions = 26
+    case suspend = 27
+    case suspended = 28
     case workerFinished = 33
     case workerStarted = 34
     case returned = 35

@@ -29,6 +29,7 @@ extension RecordType {
         case call = 15
         case demand = 16
         case forgetOptions = 26
+        case suspend = 27
         /// The outcome of a task that it ran itself.
         case workerFinished = 33
     }
@@ -54,6 +55,7 @@ extension RecordType {
         case memoryReport = 23
         case batchReport = 24
         case reply = 25
+        case suspended = 28
         /// The definition for a `runInside` that follows.
         case function = 49
     }

@@ -28,6 +28,7 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
     /// 0 for the default options.
     package let options: UInt32
     package let kind: ExecutorKind
+    package let isRepeated: Bool
     package let parent: TaskID?
     package let dependencies: Int
     /// The offset of the sequence numbers of the dependencies, which take 8 bytes each.
@@ -44,6 +45,8 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
     package static let isUploaded: UInt8 = 4
     /// The payload names a task of a batch, whose outcome becomes that of this task.
     package static let isAttached: UInt8 = 8
+    /// It was sent to an earlier scheduler, which may have started the task without storing it.
+    package static let isRepeated: UInt8 = 16
 
     @_lifetime(body: copy body)
     package init(decoding body: inout ByteReader, flags: UInt8) throws(WireError) {
@@ -56,6 +59,7 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
         guard dependencies <= Limits.dependenciesPerTaskMax else {
             throw WireError("\(dependencies) dependencies, at most \(Limits.dependenciesPerTaskMax)")
         }
+        isRepeated = flags & Self.isRepeated != 0
         if flags & Self.hasParent != 0 {
             let session = SessionID(try body.uint64("parent session"))
             parent = TaskID(session: session, sequence: try body.uint64("parent sequence"))

@@ -49,6 +49,12 @@ final class EnqueuedJob: Waiting {
     var attempt: Int64 = 0
     var progress = Progress()
     var isCancelled = false
+    /// Whether its function may have been called, also by an earlier task.
+    var hasBegun = false
+    /// Whether it waits for a duration and not for a time, and how far the clock was set back meanwhile. Only
+    /// the leader that has taken it knows this.
+    var hasDelay = false
+    var clockSteps: Microseconds = 0
     var end: (state: State, time: Microseconds)?
     var error = ""
     /// Whether it counts among the `turns` of its rate.
@@ -69,7 +75,7 @@ final class EnqueuedJob: Waiting {
     }
 
     /// A job without a delay does not wait for a clock that was set back.
-    var notBefore: Microseconds { due > enqueued ? due : 0 }
+    var notBefore: Microseconds { due > enqueued ? due - clockSteps : 0 }
 
     func state(at now: Microseconds) -> State {
         if let end { return end.state }
@@ -136,6 +142,8 @@ final class JobRate: Waiting {
     var users = 0
     var turns = 0
     let waiting = WaitingLine()
+    /// How far the clock was set back since `starts` were last corrected.
+    var clockSteps: Microseconds = 0
 
     init(_ name: String) {
         self.name = name
@@ -154,6 +162,14 @@ final class JobRate: Waiting {
     func noteStart(at time: Microseconds) {
         while let first = starts.first, first + period <= time { starts.removeFirst() }
         starts.append(max(time, starts.last ?? 0))
+    }
+
+    /// The change that moves the starts back with the clock; nil if there is no need. A start in the future
+    /// comes from a clock that was set back before this leader began.
+    func correction(at now: Microseconds) -> Change? {
+        let step = max(exchange(&clockSteps, with: 0), (starts.last ?? now) - now)
+        return step > Limits.clockStepMin
+            ? Change("rate", name, [count, period] + starts.map { $0 - step }) : nil
     }
 
     func restore(starts: some Sequence<Microseconds>) { self.starts = Deque(starts) }

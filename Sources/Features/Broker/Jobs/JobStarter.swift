@@ -40,6 +40,7 @@ final class JobStarter {
     }
 
     private func review(_ rate: JobRate, _ service: Jobs, _ host: ServiceHost) {
+        if let correction = rate.correction(at: host.now) { return host.record(correction, of: service) }
         if let job = rate.waiting.first as? EnqueuedJob {
             if let definition = job.definition, definition.trouble != nil, definition.probe !== job {
                 // It could not use a turn, and would keep it from the jobs that can.

@@ -4,7 +4,7 @@
 //     define     version, a `Job`
 //     open       the session of the definition, its next sequence number
 //     close, undefine
-//     rate       count, period, the times of its starts. In a snapshot
+//     rate       count, period, the times of its starts. In a snapshot, or after a step of the clock
 //     unrate
 //     job        version, number, enqueued, due, kept for, its rate's count and period; texts: key, function,
 //                definition, rate; value: the arguments. In a snapshot, a finished one has no definition
@@ -76,6 +76,22 @@ final class JobState {
     /// Puts it at the top of the agenda.
     func review(_ row: Waiting?) { if let row { agenda.put(row, at: 0) } }
 
+    /// O(jobs).
+    func setClockBack(by step: Microseconds) {
+        for rate in rates.values {
+            rate.clockSteps += step
+            review(rate)
+        }
+        for definition in definitions.values where definition.pausedUntil > 0 {
+            definition.pausedUntil -= step
+            review(definition)
+        }
+        for job in jobs.values where job.hasDelay && job.end == nil {
+            job.clockSteps += step
+            if job.isIn(agenda) { agenda.put(job, at: job.notBefore) }
+        }
+    }
+
     func setTurn(of job: EnqueuedJob, _ hasTurn: Bool) {
         guard let rate = job.rate, job.hasTurn != hasTurn else { return }
         job.hasTurn = hasTurn
@@ -146,6 +162,7 @@ final class JobState {
             setTurn(of: job, true)
         case "start":
             (job.attempt, job.progress) = (try reader.number(), EnqueuedJob.Progress())
+            job.hasBegun = true
             let time = try reader.number()
             if job.hasTurn, time != 0, let rate = job.rate {
                 bytes -= rate.bytes
@@ -199,6 +216,9 @@ final class JobState {
             let texts: [String] = [job.key, job.function, job.definition?.name ?? "", job.rate?.name ?? ""]
             write(
                 Change("job", job.id, numbers + rate, texts: texts, values: job.end == nil ? job.values : []))
+            if job.hasBegun, job.attempt == 0 {
+                write(Change("start", job.id, [0, 0]))
+            }
             if let task = job.task { write(Change(running: job, as: task)) }
             if job.attempt > 0 { write(Change("start", job.id, [job.attempt, 0])) }
             if job.progress.done >= 0 { write(Change(job.progress, of: job)) }

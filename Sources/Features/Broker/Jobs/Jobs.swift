@@ -13,7 +13,7 @@ final class Jobs: TaskFollower {
     let name = "jobs"
     private let state = JobState()
     private let starter: JobStarter
-    /// The calls that wait for the result of each job.
+    /// The calls that wait for the result of each job, or for the answer to `cancel`.
     private var waiting: [String: [Call]] = [:]
 
     init() { starter = JobStarter(state) }
@@ -28,6 +28,8 @@ final class Jobs: TaskFollower {
     func snapshot(_ write: (Change) -> Void) { state.snapshot(write) }
     func decide(_ host: ServiceHost) { starter.decide(for: self, host) }
 
+    func clockWasSetBack(by step: Microseconds, _ host: ServiceHost) { state.setClockBack(by: step) }
+
     // MARK: Verbs
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
@@ -36,11 +38,14 @@ final class Jobs: TaskFollower {
         case "enqueue": try enqueue(call, host)
         case "progress": try noteProgress(call, host)
         case "list": try list(call, host)
-        case "status", "result", "cancel":
+        case "cancel":
+            let stops = try call.arguments("running").flag("running") ?? true
+            guard let job = state.jobs[call.name] else { return host.answer(call, .null) }
+            cancel(job, call, evenIfBegun: stops, host)
+        case "status", "result":
             _ = try call.arguments()
             guard let job = state.jobs[call.name] else { return host.answer(call, .null) }
             if call.verb == "status" { return host.answer(call, job.describe(at: host.now)) }
-            if call.verb == "cancel" { return cancel(job, call, host) }
             waiting[job.id, default: []].append(call)
             if job.end != nil { answerWaiting(for: job, host) }
         default: throw call.unknownVerb
@@ -93,6 +98,7 @@ final class Jobs: TaskFollower {
             [JobState.version, state.lastNumber + 1, host.now, due, keptFor, count, period],
             texts: [key, definition.template.function, definitionName, rate], values: call.values)
         host.finish(call, .string(call.name), recording: change)
+        state.jobs[call.name]?.hasDelay = delay != nil
     }
 
     private func checkRoom(for count: Int, _ host: ServiceHost) throws(ServiceFailure) {
@@ -111,16 +117,21 @@ final class Jobs: TaskFollower {
         throw ServiceFailure(.invalid, "the \(key) of a job has 1 to \(Limits.serviceNameBytesMax) bytes")
     }
 
-    /// A job with a task ends with that task, so that its key is not free while its function runs.
-    private func cancel(_ job: EnqueuedJob, _ call: Call, _ host: ServiceHost) {
-        if let end = job.end { return host.answer(call, .bool(end.state == .cancelled)) }
-        if let task = job.task {
-            host.finish(call, .bool(true), recording: Change("cancel", job.id))
-            return host.cancel(task: task)
+    /// The answer is true if the job has not begun and never will, which only the end of its task can show.
+    /// The job ends with that task, so that its key is not free while its function runs.
+    private func cancel(_ job: EnqueuedJob, _ call: Call, evenIfBegun: Bool, _ host: ServiceHost) {
+        waiting[job.id, default: []].append(call)
+        if job.hasBegun, !evenIfBegun { return answerWaiting(for: job, host) }
+        if job.end == nil, job.task == nil { return end(job, as: .cancelled, "", host) }
+        if job.end == nil, !job.isCancelled {
+            if evenIfBegun { host.record(Change("cancel", job.id), of: self) }
+            cancelTask(of: job, host)
         }
-        host.finish(
-            call, .bool(true), recording: Change("end", job.id, [host.now], texts: ["cancelled", ""]))
         answerWaiting(for: job, host)
+    }
+
+    private func cancelTask(of job: EnqueuedJob, _ host: ServiceHost) {
+        if let task = job.task { host.cancel(task: task, job.hasBegun ? .evenIfRunning : .unlessBegun) }
     }
 
     private func noteProgress(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
@@ -160,7 +171,13 @@ final class Jobs: TaskFollower {
 
     private func answerWaiting(for job: EnqueuedJob, _ host: ServiceHost) {
         for call in waiting.removeValue(forKey: job.id) ?? [] where call.isOpen {
-            host.answer(call, job.describe(at: host.now), values: job.values)
+            if call.verb == "cancel", job.end != nil || job.hasBegun {
+                host.finish(call, .bool(job.end?.state == .cancelled && !job.hasBegun), recording: nil)
+            } else if job.end != nil {
+                host.answer(call, job.describe(at: host.now), values: job.values)
+            } else {
+                waiting[job.id, default: []].append(call)
+            }
         }
     }
 
@@ -171,8 +188,8 @@ final class Jobs: TaskFollower {
             for (sequence, _) in session.orderedRuns {
                 let task = TaskID(session: session.session, sequence: sequence)
                 guard let job = state.tasks[task] else { continue }
-                host.run(session, sequence: sequence, arguments: job.values[0])
-                if job.isCancelled { host.cancel(task: task) }
+                host.run(session, sequence: sequence, arguments: job.values[0], isRepeated: true)
+                if job.isCancelled { cancelTask(of: job, host) }
             }
         }
     }
@@ -185,7 +202,10 @@ final class Jobs: TaskFollower {
 
     private func noteStart(of job: EnqueuedJob, attempt: Int64, _ host: ServiceHost) {
         guard attempt > job.attempt else { return }
+        if let correction = job.rate?.correction(at: host.now) { host.record(correction, of: self) }
         host.record(Change("start", job.id, [attempt, host.now]), of: self)
+        if job.isCancelled { cancelTask(of: job, host) }
+        answerWaiting(for: job, host)
         guard let definition = job.definition, definition.trouble != nil else { return }
         definition.trouble = nil
         state.review(definition)
@@ -193,8 +213,8 @@ final class Jobs: TaskFollower {
 
     func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost) {
         guard let job = state.tasks[task] else { return }
-        noteStart(of: job, attempt: Int64(outcome.attempt), host)
         if job.isCancelled || outcome.status == .cancelled { return end(job, as: .cancelled, "", host) }
+        noteStart(of: job, attempt: Int64(outcome.attempt), host)
         let how: EnqueuedJob.State = outcome.status == .value ? .succeeded : .failed
         // A small result must not be lost because further jobs have taken all room.
         let growth = outcome.record.reduce(-job.values[0].bytes.count) { $0 + $1.bytes.count }
@@ -208,10 +228,12 @@ final class Jobs: TaskFollower {
     /// A task with an outcome has passed `keep`, and is no longer known here.
     func taskEnded(_ task: TaskID, _ how: TaskEnd, _ host: ServiceHost) {
         guard let job = state.tasks[task], let definition = job.definition else { return }
+        let isAsked = waiting[job.id]?.contains { $0.verb == "cancel" && $0.isOpen } ?? false
         if job.isCancelled { return end(job, as: .cancelled, "", host) }
         switch how {
         case .succeeded: end(job, as: .succeeded, "its value was not reported", host)
         case .failed(let why): end(job, as: .failed, why, host)
+        case .notRun where isAsked: end(job, as: .cancelled, "", host)
         case .notRun(let why):
             host.record(Change("return", job.id), of: self)
             host.warn("jobs wait", "jobs of \(job.function) wait: \(why)")

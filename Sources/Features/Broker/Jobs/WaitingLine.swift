@@ -10,6 +10,8 @@ class Waiting {
 
     init(number: Int64) { self.number = number }
 
+    func isIn(_ line: WaitingLine) -> Bool { self.line === line }
+
     func leaveLine() { line?.remove(self) }
 
     fileprivate func precedes(_ other: Waiting) -> Bool { (time, number) < (other.time, other.number) }

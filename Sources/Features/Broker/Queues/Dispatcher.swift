@@ -85,6 +85,14 @@ final class Dispatcher {
         }
     }
 
+    func setClockBack(by step: Microseconds) {
+        pauses = pauses.mapValues { $0 - step }
+        for case let queue? in state.delaying.map({ state.queues[$0] }) {
+            queue.delayed = Heap(queue.delayed.unordered.map { Queue.Rank(key: $0.key - step, id: $0.id) })
+        }
+        if state.nextDue < .max { state.nextDue -= step }
+    }
+
     /// Makes the delayed messages ready whose time has come.
     func promote(_ host: ServiceHost) {
         guard host.now >= state.nextDue else { return }

@@ -70,6 +70,8 @@ final class Queues: HostedService {
         dispatcher.taskEnded(task, end, for: self, host)
     }
 
+    func clockWasSetBack(by step: Microseconds, _ host: ServiceHost) { dispatcher.setClockBack(by: step) }
+
     func leads(_ host: ServiceHost) { dispatcher.leads(host) }
 
     func decide(_ host: ServiceHost) {

@@ -69,7 +69,7 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     ///
     /// - Parameter running: whether to stop the task if it is already running. This raises an exception
     ///   inside a Python function, or cancels the `Task` of a Swift function; after the grace period, the
-    ///   executor is killed.
+    ///   executor is killed. If false, the task ends as cancelled only if its function was never called.
     public func cancel(running: Bool = true) { handle.session.cancel(handle.entry.id, running: running) }
 
     /// This task as an element of an array or dictionary that is an argument.

@@ -440,7 +440,7 @@ extension ClientLoop {
         case .accepted: accepted(try body.uint64("accepted"))
         case .started: session.started(try body.attempts().map(\.task.sequence))
         case .backends: for backend in try body.backendNames() { backends[backend.number] = backend.name }
-        case .memoryReport, .batchReport:
+        case .memoryReport, .batchReport, .suspended:
             let (number, payload) = (try body.uint64("request"), try body.payload())
             let isAttached = payload.form == .attached && record.attachments == 1
             let report =

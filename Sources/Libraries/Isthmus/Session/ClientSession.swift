@@ -56,7 +56,7 @@ final class ClientSession: Sendable {
         let entry: TaskEntry
         let bytes: Int
         var place: GraphPlace
-        var cancellation = Cancellation.none
+        var cancellation: CancelScope?
         var isStarted = false
         /// Whether the scheduler was told to send the value with the outcome.
         var isWanted = false
@@ -64,11 +64,6 @@ final class ClientSession: Sendable {
         var isArgument = false
         /// No handle is left, so the outcome is released as soon as it arrives.
         var isAbandoned = false
-    }
-
-    /// Which kind of cancellation was requested from the cluster.
-    enum Cancellation: Int {
-        case none, ifNotStarted, evenIfRunning
     }
 
     let state: Mutex<State>
@@ -233,7 +228,8 @@ final class ClientSession: Sendable {
     /// - Parameter running: whether to cancel the task even if it is already running.
     func cancel(_ task: TaskID, running: Bool) {
         let mustWake = state.withLock { state in
-            task.session == state.id && state.cancel(task.sequence, running: running) && state.mustWake()
+            task.session == state.id && state.cancel(task.sequence, running ? .evenIfRunning : .unlessBegun)
+                && state.mustWake()
         }
         if mustWake { wake.signal() }
     }
@@ -242,7 +238,7 @@ final class ClientSession: Sendable {
         let mustWake = state.withLock { state in
             var isAsked = false
             for sequence in state.entries.keys.sorted() {
-                if state.cancel(sequence, running: running) { isAsked = true }
+                if state.cancel(sequence, running ? .evenIfRunning : .unlessRunning) { isAsked = true }
             }
             return isAsked && state.mustWake()
         }
@@ -307,13 +303,12 @@ extension ClientSession.State {
     }
 
     /// Returns whether a request was appended; false if the same was requested before.
-    mutating func cancel(_ sequence: UInt64, running: Bool) -> Bool {
-        let wanted = running ? ClientSession.Cancellation.evenIfRunning : .ifNotStarted
-        guard let known = entries[sequence]?.cancellation, known.rawValue < wanted.rawValue else {
+    mutating func cancel(_ sequence: UInt64, _ scope: CancelScope) -> Bool {
+        guard let task = entries[sequence], task.cancellation.map({ $0 < scope }) ?? true else {
             return false
         }
-        entries[sequence]?.cancellation = wanted
-        outbox.append(.cancel(sequence, running: running))
+        entries[sequence]?.cancellation = scope
+        outbox.append(.cancel(sequence, scope))
         return true
     }
 

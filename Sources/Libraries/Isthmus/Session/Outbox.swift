@@ -8,7 +8,7 @@ enum ClientRequest: Sendable {
     case forgetFunction(UInt32)
     case forgetOptions(UInt32)
     case submit(Submitted)
-    case cancel(UInt64, running: Bool)
+    case cancel(UInt64, CancelScope)
     case release(UInt64)
     /// Asks for the value of a task, however large it is.
     case want(UInt64)
@@ -37,6 +37,14 @@ struct Submitted: Sendable {
     let arguments: OutgoingPayload
     /// Whether `arguments` is the value of the task, so that nothing has to run.
     let isValue: Bool
+    /// Whether it was sent to an earlier scheduler.
+    var isRepeated = false
+
+    var repeated: Submitted {
+        var copy = self
+        copy.isRepeated = true
+        return copy
+    }
 }
 
 /// Limits a client's unfinished tasks and their bytes to what the scheduler accepts. Callers that wait for

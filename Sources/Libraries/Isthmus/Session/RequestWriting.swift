@@ -29,8 +29,8 @@ extension ClientRequest {
             link.writer.uint32(function)
             link.writer.uint32(0)
             link.appendPayload(.neutral, arguments)
-        case .cancel(let sequence, let running):
-            link.beginRecord(.cancel, flags: running ? 1 : 0)
+        case .cancel(let sequence, let scope):
+            link.beginRecord(.cancel, flags: scope.flags)
             link.writer.uint64(sequence)
         case .want(let sequence):
             link.beginRecord(.want)
@@ -84,6 +84,7 @@ extension Submitted {
     fileprivate func begin(on link: OutgoingLink, _ transfers: inout ClientTransfers) {
         let parentFlag = parent == nil ? 0 : Submission.hasParent
         var flags = parentFlag | (isValue ? Submission.isValue : 0)
+        if isRepeated { flags |= Submission.isRepeated }
         if case .original = arguments { flags |= Submission.isAttached }
         let upload = arguments.part(above: transfers.uploadBytesMin)
         link.beginRecord(.submit, flags: upload == nil ? flags : flags | Submission.isUploaded)

@@ -91,7 +91,7 @@ struct ReturnLog {
             while let change = later.first, change.after < sequence {
                 requests.append(later.removeFirst().request)
             }
-            requests.append(task.map { .submit($0) } ?? .skip(sequence))
+            requests.append(task.map { .submit($0.repeated) } ?? .skip(sequence))
         }
         requests += later.map(\.request) + open
         // Nothing confirms a release, so all are repeated.
@@ -113,8 +113,7 @@ extension ClientSession {
             for (sequence, task) in state.entries.sorted(by: { $0.key < $1.key }) where sequence <= written {
                 if task.isWanted { requests.append(.want(sequence)) }
                 requests.append(.expect(sequence))
-                guard task.cancellation != .none else { continue }
-                requests.append(.cancel(sequence, running: task.cancellation == .evenIfRunning))
+                if let scope = task.cancellation { requests.append(.cancel(sequence, scope)) }
             }
             // The new scheduler does not know that it has left these values out, until it does so itself.
             for (sequence, isAsked) in state.left.all {

@@ -20,7 +20,7 @@ extension ClientSession {
     func giveUp(_ task: TaskID) {
         let mustWake = state.withLock { state in
             guard task.session == state.id else { return false }
-            _ = state.cancel(task.sequence, running: true)
+            _ = state.cancel(task.sequence, .evenIfRunning)
             let needs = state.giveUpNeeds(of: task.sequence)
             state.cancelUnneeded(needs)
             return state.mustWake()
@@ -68,7 +68,8 @@ extension ClientSession.State {
             else { continue }
             // Half a call could spoil an actor that others use, or an effect that cannot be repeated.
             let options = task.entry.options
-            _ = cancel(sequence, running: options.role == nil && options.isIdempotent)
+            _ = cancel(
+                sequence, options.role == nil && options.isIdempotent ? .evenIfRunning : .unlessRunning)
             candidates += giveUpNeeds(of: sequence)
         }
     }

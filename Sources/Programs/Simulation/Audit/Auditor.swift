@@ -79,6 +79,11 @@ final class Auditor {
         /// The number of workers that were lost while they had the task, for any reason.
         var departures = 0
         var runs = 0
+        var runsNotLoaded = 0
+        /// How its latest attempt has ended; nil if it was returned.
+        var report: Report?
+        /// Whether any scheduler was asked to cancel it even if it runs.
+        var mayBeStopped = false
         /// The number of executors that died while they were running the task, or may have been about to
         /// start it.
         var runsVanished = 0
@@ -98,9 +103,8 @@ final class Auditor {
         var definition = Definition(session: SessionID(0), number: 0)
         var isMeasured = false
         var isCrowded = false
-        /// A worker may report the start of a follower whose predecessor has failed. It can still be
-        /// cancelled.
-        var wasCancelledAsFollower = false
+        /// A task can still be cancelled after its start was reported, if its attempt is returned.
+        var wasAskedToCancel = false
         /// Whether the client has asked for the value.
         var isWanted = false
         /// Whether its latest attempt only failed because the scheduler had chosen this engine.
@@ -137,10 +141,14 @@ final class Auditor {
         private(set) var idleSince: Instant
         var drainedAt = Instant.distantFuture
         var leftAt = Instant.distantFuture
+        /// When it first had no executor for an attempt.
+        var failingSince = Instant.distantFuture
         /// Attempts that have given up their slot, because they wait for other tasks.
         var freed: Set<AttemptID> = []
         /// The number of tasks that the worker has reported as running.
         var started = 0
+        /// Whether it may hold outcomes back, so that a task which counts as running may have ended.
+        var gathers = false
         /// Whether the worker seems to have died.
         var hasDied = false
         /// When its process rejoined, which had only been disconnected, in the auditor's logical time.
@@ -185,6 +193,7 @@ final class Auditor {
     /// What the executors of each node are running.
     var usages: [Usage]
     var presence: Presence
+    var lastReport: Report?
     /// Other engines, by number. The others count the attempts of each function, and those that explored.
     var engines = [EngineHistory](repeating: EngineHistory(), count: Engine.count + 1)
     var measured: Set<Measurement> = []
@@ -278,6 +287,7 @@ final class Auditor {
         if outcome.attempt.number == task.attempt { checkStartWasSeen(task) }
         if task.isOpen { openTasks -= 1 }
         _ = update(id) { $0.outcome = outcome }
+        checkNeverCalled(id)
     }
 
     // MARK: Workers

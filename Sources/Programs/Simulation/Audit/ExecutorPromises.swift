@@ -35,6 +35,7 @@ extension Auditor {
                 complain("a task that is not idempotent was started \(task.runs) times", id)
             }
         }
+        checkNeverCalled(id)
     }
 
     /// The scheduler has given the slot of a waiting attempt to others.

@@ -23,7 +23,8 @@ extension Auditor {
                 if task.isEndStored { complain("a task has two outcomes in the store", id) }
                 task.isEndStored = true
             case .recordCancelled: break
-            case .recordReleased, .recordSessionOpened, .recordSessionClosed, .recordRestarted, .accept,
+            case .recordReleased, .recordSessionOpened, .recordSessionClosed, .recordRestarted, .recordMark,
+                .accept,
                 .supply, .assign, .runInside, .retract, .stop, .conclude, .deliver, .notifyStarted, .forget,
                 .dropValue, .blame, .forgetSession, .drain, .freeSlot:
                 preconditionFailure("not an entry of the store")
@@ -36,8 +37,9 @@ extension Auditor {
     func cancelArrived(_ id: TaskID, alsoRunning: Bool) {
         _ = update(id) { task in
             settleLoss(&task)
+            if alsoRunning { task.mayBeStopped = true }
             guard task.due == nil else { return }
-            if task.predecessor != nil { task.wasCancelledAsFollower = true }
+            task.wasAskedToCancel = true
             if alsoRunning {
                 // Its client stops it, and the scheduler does not wait for that.
                 if task.isInside { task.due = .cancelled(task.attempt) }
@@ -106,6 +108,7 @@ extension Auditor {
             _ = update(predecessor.task) { $0.isFollowed = true }
         }
         if assignment.isConversion { worker.conversions += 1 }
+        if assignment.mayGather { worker.gathers = true }
         guard !isInternal(id) else { return }
         placed[Definition(session: id.session, number: assignment.spec.program), default: 0] += 1
         _ = update(id) { task in
@@ -260,7 +263,9 @@ extension Auditor {
         // If as many attempts as possible were reported as running, the others had only been prefetched.
         if task.startReported { task.deaths.append(holder) }
         let slots = holder.offer.slots + holder.freed.count
-        if task.startReported || holder.started < slots { task.possibleDeaths.append(holder) }
+        if task.startReported || holder.started < slots || holder.gathers {
+            task.possibleDeaths.append(holder)
+        }
     }
 
     func returnArrived(_ attempt: AttemptID, from session: SessionID) {
@@ -270,7 +275,7 @@ extension Auditor {
             worker(session)?.giveBack(at: world.now)
             task.changedAt = world.now
             task.holder = nil
-            task.mayHaveStarted = false
+            (task.mayHaveStarted, task.report) = (false, nil)
             task.returns += 1
             task.isNumberUnused = task.spec.isIdempotent && !task.startReported
             if task.startReported { worker(session)?.started -= 1 }
@@ -285,6 +290,10 @@ extension Auditor {
 
     func reportArrived(_ report: Report, from session: SessionID) {
         let attempt = report.attempt
+        lastReport = report
+        if report.lacksExecutor, worker(session)?.offer.engine == 0 {
+            return executorLacked(by: attempt, at: session)
+        }
         if isInternal(attempt.task), let worker = worker(session) {
             worker.giveBack(at: world.now)
             engines[Int(worker.offer.engine)].endedConversion(isLost: report.status == .lost, world.now)
@@ -296,6 +305,7 @@ extension Auditor {
             task.changedAt = world.now
             if task.startReported { worker(session)?.started -= 1 }
             task.holder = nil
+            if task.cancel == .weak, report.mayHaveCalled { task.cancel = .none }
             // The attempt used a value that does not count, so its report is ignored.
             guard hasCommittedInput else { return }
             if let value = report.value, value != Token(of: attempt) {
@@ -322,7 +332,7 @@ extension Auditor {
             }
             noteEngine(&task, report)
             noteException(of: &task, report)
-            task.due = end(after: report, task)
+            (task.report, task.due) = (report, end(after: report, task))
             if task.cancel != .strong, hasExpired(task, at: world.scheduler.turnBefore) {
                 task.due = Due(
                     status: .timedOut, reason: .deadlineExceeded, attempt: attempt.number,
@@ -335,11 +345,10 @@ extension Auditor {
     func end(after report: Report, _ task: Task) -> Due? {
         let asReported = due(report.status, report.reason, report, task)
         let cancelled = due(.cancelled, .clientRequest, report, task)
-        if task.cancel == .strong { return cancelled }
-        let isOwedMore = task.cancel == .none && task.spec.isIdempotent
+        if task.cancel != .none { return cancelled }
+        let isOwedMore = task.spec.isIdempotent
         switch (report.status, report.reason) {
-        case _ where task.isUnfit:
-            return task.cancel == .none ? nil : asReported
+        case _ where task.isUnfit: return nil
         case (.exception, .none), (.exception, .functionNotLoadable):
             // No value of `retry_on` names the class of a load error.
             let isNamed = report.reason == .none ? task.spec.isRetryable : task.spec.retryOn == .everything
@@ -348,7 +357,6 @@ extension Auditor {
         case (.lost, .executorCrashed), (.lost, .memoryLimit):
             return isOwedMore && task.crashes <= Limits.executorCrashesMax ? nil : asReported
         case (.lost, .workerLost):
-            if task.cancel != .none { return cancelled }
             if isOwedMore, task.losses <= Limits.workerAbsencesMax { return nil }
             let reason: OutcomeReason = task.spec.isIdempotent ? .workerLost : .notIdempotent
             return due(.lost, reason, report, task)
@@ -414,7 +422,7 @@ extension Auditor {
         if task.hasAttempt { complain("a task has an outcome while it has an attempt", id) }
         switch (outcome.status, outcome.reason) {
         case (.cancelled, .clientRequest):
-            if task.cancel != .none || task.wasCancelledAsFollower { break }
+            if task.wasAskedToCancel { break }
             complain("a task was cancelled that nobody cancelled", id)
         case (.cancelled, .dependencyFailed), (.exception, .dependencyFailed):
             break
@@ -459,7 +467,7 @@ extension Auditor {
         case (.lost, .executorCrashed): isPossible = task.runsVanished > task.memoryExceeded
         case (.lost, .memoryLimit): isPossible = task.memoryExceeded > 0
         case (.lost, .initializerFailed): isPossible = hasCrashedInitializers(id.session)
-        case (.lost, .unservable): isPossible = world.faults.everHad(.executorStartFailure)
+        case (.lost, .unservable): isPossible = world.options.faults != .none
         case (.lost, .notIdempotent): isPossible = !task.spec.isIdempotent
         case (.lost, .limitExceeded): isPossible = mayWaitTooMuch(task)
         case (.lost, .workerLost), (.value, .none): isPossible = true

@@ -30,6 +30,8 @@ extension Auditor {
         guard let calm = reachedSince(node), let task = task(assignment.attempt.task),
             !isDropped(task.id.session)
         else { return }
+        // In a batch, the worker learns late which attempt runs.
+        let slack = assignment.mayGather ? slack + Limits.gatheringMax * 2 : slack
         if since > calm, min(world.now, stopped) - since > slack, !task.startReported, task.cancel == .none {
             complain("an attempt runs for long and nobody was told", task.id)
         }

@@ -27,7 +27,7 @@ extension Auditor {
             case .dispatched(let id, _): tasks[id]?.dispatches += 1
             case .cancelled(let id): tasks[id]?.isCancelled = true
             case .ended(let end): tasks[end.task]?.isEnded = true
-            case .released, .restarted: break
+            case .released, .restarted, .mayHaveRun, .suspended: break
             }
         }
         for (id, session) in sessions {
@@ -99,6 +99,7 @@ extension Auditor.Task {
         fresh.isReleased = isReleased
         fresh.isUnservable = isUnservable
         (fresh.runs, fresh.runsVanished, fresh.memoryExceeded) = (runs, runsVanished, memoryExceeded)
+        (fresh.runsNotLoaded, fresh.mayBeStopped) = (runsNotLoaded, mayBeStopped)
         self = fresh
     }
 }

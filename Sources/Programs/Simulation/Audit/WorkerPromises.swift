@@ -101,7 +101,9 @@ extension WorkerNode {
                 complain("blames an initializer, and no executor ended in it", attempt.task)
             }
         case .unservable:
-            if let cause, cause.failedStarts < Limits.executorStartFailuresMax {
+            if let cause, !cause.diedIdle, !cause.hasHungAtStart,
+                cause.failedStarts < Limits.executorStartFailuresMax
+            {
                 complain("gives up after \(cause.failedStarts) starts that failed", attempt.task)
             }
         case .workerLost:

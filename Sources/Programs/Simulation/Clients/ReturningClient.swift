@@ -52,7 +52,9 @@ extension ClientNode {
                 // Refusals are not stored. If the last acknowledged submission was refused, there is a gap.
                 send(.skip(sequence))
             } else if sequence > accepted {
-                send(.submit(tasks[place].submission))
+                var submission = tasks[place].submission
+                submission.isRepeated = true
+                send(.submit(submission))
             }
         }
         for place in tasks.indices {

@@ -71,6 +71,9 @@ extension WorkerOffer {
         for kind in Amounts.Kind.allCases where request.amounts[kind] > 0 {
             room = min(room, Int(amounts[kind] / request.amounts[kind]))
         }
+        // A part of a gpu lies on one device.
+        let part = request.amounts[.gpu]
+        if (1..<1_000).contains(part) { room = min(room, Int(amounts[.gpu] / 1_000 * (1_000 / part))) }
         return room
     }
 }

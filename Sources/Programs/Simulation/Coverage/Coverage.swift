@@ -21,6 +21,12 @@ enum Trial: UInt8, CaseIterable, BitwiseCopyable {
     case followerRan, followerReturned
     /// An attempt was retracted while its executor started it.
     case retractedTooLate
+    /// A task was cancelled in time although it had left, or too late because it may have begun.
+    case cancelledAtWorker, cancelledTooLate
+    /// An executor has held an outcome back for the rest of its batch.
+    case batched
+    /// A worker had no executor for an attempt.
+    case movedFromFailingWorker
     /// A task waited for tasks that it had submitted, or was stopped because too many did.
     case nested, waitRefused
     /// A task ran inside the one that waited for it, or was given back because that one had ended.
@@ -52,7 +58,7 @@ enum Trial: UInt8, CaseIterable, BitwiseCopyable {
     var needsFaults: Bool {
         [
             .workerRejoined, .clientReturned, .suspectAlone, .fellBack, .engineRefused, .engineRested,
-            .protocolBroken,
+            .protocolBroken, .movedFromFailingWorker,
         ].contains(self)
     }
 }

@@ -7,10 +7,10 @@ enum SchedulerEventName: UInt8, CaseIterable {
     case attemptStarted, attemptReturned, taskBlocked, taskResumed, cancelRequested, released, outcomeWanted
     case recorded, workerDraining, workerRejoined, sessionClosed, workerLeft, drainRequested
     case functionForgotten, workerCutOff, workersReturned, leadTaken, sequencesSkipped
-    case substituteDefined, backendExpected, backendPreferred
+    case substituteDefined, backendExpected, backendPreferred, attemptsUnknown
 
-    /// Nil for what this world does not have: object stores, uploads, batches, pauses, and workers that
-    /// return with their attempts.
+    /// Nil for what this world does not have: object stores, uploads, batches, pauses, suspensions, and
+    /// workers that return with their attempts.
     init?(_ event: SchedulerCore.Event) {
         switch event {
         case .attemptStarted: self = .attemptStarted
@@ -34,6 +34,8 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .backend(.substituteDefined): self = .substituteDefined
         case .backend(.expected): self = .backendExpected
         case .backend(.preferred): self = .backendPreferred
+        case .attemptsUnknown: self = .attemptsUnknown
+        case .taskMayHaveRun, .suspendRequested, .suspensionAbandoned: return nil
         case .value, .upload, .taskAttached, .sessionKnown, .executorsOutdated, .pause, .gate: return nil
         }
     }
@@ -44,7 +46,7 @@ enum WorkerEventName: UInt8, CaseIterable {
     case retractRequested, cancelRequested, attemptBlocked, sessionForgotten, expelled, drainRequested,
         executorReady
     case executorDied, executorBroke, executorUnfit, memoryExceeded, attemptReturned, probed, initializerEnded
-    case workerStarted, functionRemoved
+    case workerStarted, functionRemoved, executorWasIdle
 
     /// Nil for what these workers do not do: return with their attempts, host guests, or get new code.
     init?(_ event: WorkerCore.Event) {
@@ -64,6 +66,7 @@ enum WorkerEventName: UInt8, CaseIterable {
         case .executorUnfit: self = .executorUnfit
         case .memoryExceeded: self = .memoryExceeded
         case .attemptReturned: self = .attemptReturned
+        case .executorWasIdle: self = .executorWasIdle
         case .probed: self = .probed
         case .initializerEnded: self = .initializerEnded
         }

@@ -3,7 +3,7 @@ import SchedulerCore
 /// The cases of the scheduler core's `Action` and of its store entries.
 enum SchedulerActionName: UInt8, CaseIterable {
     case recordSubmitted, recordDispatched, recordCancelled, recordEnded, recordReleased
-    case recordSessionOpened, recordSessionClosed, recordRestarted
+    case recordSessionOpened, recordSessionClosed, recordRestarted, recordMark
     case accept, supply, assign, runInside, retract, stop, conclude, deliver
     case notifyStarted, forget, dropValue, blame, forgetSession, drain, freeSlot
 
@@ -17,6 +17,7 @@ enum SchedulerActionName: UInt8, CaseIterable {
         case .record(_, .sessionOpened): self = .recordSessionOpened
         case .record(_, .sessionClosed): self = .recordSessionClosed
         case .record(_, .restarted): self = .recordRestarted
+        case .record(_, .mark): self = .recordMark
         case .accept: self = .accept
         case .supply: self = .supply
         case .assign: self = .assign

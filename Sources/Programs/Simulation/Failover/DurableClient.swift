@@ -29,6 +29,8 @@ final class DurableClient: FailoverPeer {
     /// What was defined over the present link.
     private var functionsSent: Set<UInt32> = []
     private var optionsSent: Set<UInt32> = []
+    /// The number of the latest `suspend`, and whether that has resumed the tasks.
+    private var suspension: (request: UInt64, isOver: Bool) = (0, true)
 
     init(_ kind: Kind, inside job: FailoverTask? = nil, world: FailoverWorld) {
         self.kind = kind
@@ -83,7 +85,7 @@ final class DurableClient: FailoverPeer {
                 link.write(.skip) { $0.uint64(task.id.sequence) }
             } else if task.id.sequence > accepted {
                 if isBack { world.count(.submissionRepeated) }
-                send(task)
+                send(task, isRepeated: isBack)
             }
         }
         for task in tasks where task.told == nil {
@@ -91,10 +93,11 @@ final class DurableClient: FailoverPeer {
                 world.count(.outcomeExpected)
                 link.write(.expect) { $0.uint64(task.id.sequence) }
             }
-            if let flags = task.cancelFlags {
+            if let flags = task.cancelScope?.flags {
                 link.write(.cancel, flags: flags) { $0.uint64(task.id.sequence) }
             }
         }
+        if suspension.request > 0 { suspend(upTo: 0) }
         for task in tasks where task.isReleased { release(task) }
         for number in functionsSent.sorted() where number != function {
             link.write(.forgetFunction) { $0.uint32(number) }
@@ -120,6 +123,7 @@ final class DurableClient: FailoverPeer {
                 if let task = held.first(where: { $0.id == attempt.task }) { cancel(task) }
             }
         case .batchReport: return
+        case .suspended: try takeSuspended(received.body)
         case let type: throw WireError("a client gets a record of type \(type)")
         }
     }
@@ -186,10 +190,11 @@ final class DurableClient: FailoverPeer {
         return task
     }
 
-    private func send(_ task: FailoverTask) {
+    private func send(_ task: FailoverTask, isRepeated: Bool = false) {
         let isCall = task.original == nil && !task.isPut
         if isCall { define(function: task.function, options: task.options) }
-        let flags = isCall ? 0 : task.isPut ? Wire.Submission.isValue : Wire.Submission.isAttached
+        var flags = isCall ? 0 : task.isPut ? Wire.Submission.isValue : Wire.Submission.isAttached
+        if isRepeated { flags |= Wire.Submission.isRepeated }
         link.write(.submit, flags: flags | (job == nil ? 0 : Wire.Submission.hasParent)) { writer in
             writer.submissionHead(
                 sequence: task.id.sequence, function: isCall ? task.function : 0,
@@ -222,7 +227,7 @@ final class DurableClient: FailoverPeer {
     // MARK: Interfering
 
     func interfere() {
-        switch world.random.below(13) {
+        switch world.random.below(14) {
         case 0:
             world.count(.functionForgotten)
             link.write(.forgetFunction) { $0.uint32(function) }
@@ -234,6 +239,7 @@ final class DurableClient: FailoverPeer {
         case 4: if world.isOdd() { forgetBatch(world.random.element(of: Self.batchNames)) }
         case 5: if world.random.happens(batch == nil ? 200 : 700) { leave() }
         case 6, 7: if !held.isEmpty, world.setting.oddness > 0 { cancel(world.random.element(of: held)) }
+        case 13: if batch == nil, job == nil, suspension.isOver, world.isOdd() { suspend(upTo: tasks.count) }
         case 8:
             world.count(.definedAhead)
             define(function: function, options: UInt32(world.random.below(8)))
@@ -247,12 +253,52 @@ final class DurableClient: FailoverPeer {
         link.flush()
     }
 
-    private func cancel(_ task: FailoverTask) {
-        world.note("client cancels \(task.id)")
-        let flags = max(task.cancelFlags ?? 0, UInt8(world.random.below(2)))
-        task.cancelFlags = flags
-        for affected in sequence(first: task, next: \.original) { affected.mayBeCancelled = true }
-        link.write(.cancel, flags: flags) { $0.uint64(task.id.sequence) }
+    private func cancel(_ task: FailoverTask, _ asked: CancelScope? = nil) {
+        let drawn =
+            asked ?? world.random.element(of: [.unlessBegun, .unlessBegun, .unlessRunning, .evenIfRunning])
+        let scope = max(task.cancelScope ?? drawn, drawn)
+        world.note("client cancels \(task.id), \(scope)")
+        task.cancelScope = scope
+        for affected in sequence(first: task, next: \.original) {
+            affected.mayBeCancelled = true
+            if scope == .evenIfRunning { affected.mayBeStopped = true }
+        }
+        link.write(.cancel, flags: scope.flags) { $0.uint64(task.id.sequence) }
+    }
+
+    private func suspend(upTo last: Int) {
+        world.note("client \(session) suspends up to \(last)")
+        suspension = (suspension.request + 1, last == 0)
+        // They are cancelled if this client is lost.
+        for task in tasks.prefix(last) { (task.mayBeCancelled, task.mayBeStopped) = (true, true) }
+        link.write(.suspend) { writer in
+            writer.uint64(suspension.request)
+            writer.uint64(UInt64(last))
+        }
+    }
+
+    /// After a while, in which anything may happen to its link, the client relies on the answer.
+    private func takeSuspended(_ body: [UInt8]) throws {
+        let (request, answer) = (
+            body.number(at: 0), try NeutralValue(decoding: Array(body[(8 + PayloadView.headerBytes)...]))
+        )
+        guard case .array(let both) = answer, case .array(let unbegun)? = both.first else {
+            throw WireError("no ranges")
+        }
+        world.plan(after: world.random.interval(.zero, .seconds(2))) { [self] in
+            guard suspension == (request, false), !hasLeft else { return }
+            for case .array(let range) in unbegun {
+                guard case (.int(let first), .int(let count)) = (range[0], range[1]) else { continue }
+                for task in tasks.dropFirst(Int(first) - 1).prefix(Int(count)) where world.random.happens(600)
+                {
+                    world.count(.cancelledSuspended)
+                    world.auditor.promiseNoStart(of: task)
+                    cancel(task, .evenIfRunning)
+                }
+            }
+            suspend(upTo: 0)
+            link.flush()
+        }
     }
 
     private func release(_ task: FailoverTask) {

@@ -63,6 +63,7 @@ final class FailoverAuditor {
     func starts(_ head: Wire.Assignment, inputs: [UInt64]) -> UInt64? {
         guard let task = tasks[head.attempt.task] else { return nil }
         task.starts += 1
+        world.expect(!task.mustNotStart, "a task starts that was cancelled before it began", task.id)
         if task.starts > 1 { world.count(.startedAgain) }
         if task.usesGPU { world.count(.gpuUsed) }
         world.expect(task.starts == 1 || task.isIdempotent, "a task that must not start twice does", task.id)

@@ -2,13 +2,13 @@
 enum FailoverSituation: UInt8, CaseIterable, BitwiseCopyable {
     case put, followed, gpuUsed, cancelled, refused, functionForgotten, notDurable, shortVisit
     case attached, batchForgotten, retentionEnded, definedAhead, snapshot, replayCompared
-    case submittedByJob, jobOutlived
+    case submittedByJob, jobOutlived, cancelledSuspended
     // From here on, they need faults.
     case crashed, paused, partitioned, steppedDown, leaseEnded, writeFenced, twoLeaders, writeLost
     case takeover, takeoverOfTakeover, standbyReset, snapshotRead, sessionKnown
     case clientLost, clientReturned, takenFromBatch, sessionGone, submissionRepeated, outcomeExpected
     case workerDied, workerCutOff, outcomeRepeated, attemptAdopted, consumerAdopted, gpuAdopted
-    case notIdempotentAdopted, attemptDisowned, startedAgain, lostNotIdempotent
+    case notIdempotentAdopted, attemptDisowned, startedAgain, lostNotIdempotent, restoredCancelled
 }
 
 /// Runs the world of failovers with one seed after the other. Equal options give equal runs.

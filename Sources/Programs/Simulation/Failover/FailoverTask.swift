@@ -31,8 +31,11 @@ final class FailoverTask {
     var (isPut, isIdempotent, usesGPU, isInvalid, raises) = (false, true, false, false, false)
 
     var isReleased = false
-    var cancelFlags: UInt8?
+    var cancelScope: CancelScope?
     var mayBeCancelled = false
+    /// Whether it may be cancelled although it has begun.
+    var mayBeStopped = false
+    var mustNotStart = false
     var isFetched = false
     /// The first outcome that its client has received.
     var told: End?

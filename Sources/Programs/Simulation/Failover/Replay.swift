@@ -65,7 +65,8 @@ extension StoredEntry {
             case .submitted, .ended, .endedWithObject: content.removeSubrange(0..<8)
             case .sessionOpened, .submittedAndEnded, .fetched: content.removeSubrange(8..<16)
             case .sessionClosed, .dispatched, .cancelled, .released, .clientLeft, .clientReturned, .restarted,
-                .workerJoined, .workerLeft, .service, .submittedByJob:
+                .workerJoined, .workerLeft, .service, .submittedByJob, .mayHaveRun, .suspended,
+                .knowsAllWorkers:
                 break
             }
             return StoredEntry(kind: entry.kind, session: entry.session, content: content)

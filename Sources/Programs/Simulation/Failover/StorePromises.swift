@@ -37,7 +37,7 @@ extension FailoverAuditor {
         case .clientLeft: world.note("the store has that client \(client.session) has left")
         case .clientReturned: world.count(.takenFromBatch)
         case .defined, .cancelled, .watermark, .restarted, .snapshot, .workerJoined, .workerLeft, .service,
-            .undispatched:
+            .undispatched, .mayHaveRun, .suspended, .knowsAllWorkers:
             return
         }
     }
@@ -63,7 +63,7 @@ extension FailoverAuditor {
         case .restarted:
             storedEpoch = entry.content.number(at: 0)
             world.expect(storedEpoch == world.redis.epoch, "a leader records the wrong epoch")
-        case .workerJoined, .workerLeft: return
+        case .workerJoined, .workerLeft, .knowsAllWorkers: return
         case _: world.expect(false, "the store has an entry of an unknown session")
         }
     }
@@ -130,12 +130,22 @@ extension FailoverAuditor {
         case (.cancelled, _):
             world.count(.cancelled)
             hasReason = task.mayBeCancelled || task.client.job != nil && !task.mustRun
+            if !task.mayBeStopped, task.client.job == nil { promiseNoStart(of: task) }
+        case (.lost, .clientRequest):
+            hasReason = task.mayBeCancelled && (world.options.faults != .none || !task.assignments.isEmpty)
         case (.lost, .notIdempotent):
             world.count(.lostNotIdempotent)
             hasReason = !task.isIdempotent && world.options.faults != .none
         case _: hasReason = false
         }
         world.expect(hasReason, "a task ends as \(end.status), \(end.reason), without a reason", task.id)
+    }
+
+    /// Somebody is told that the task has not begun and never will.
+    func promiseNoStart(of task: FailoverTask) {
+        world.expect(task.starts == 0, "a task is cancelled before it began, and has run", task.id)
+        if task.isIdempotent, task.submittedIn ?? .max < world.redis.epoch { world.count(.restoredCancelled) }
+        task.mustNotStart = true
     }
 
     private func judge(_ end: FailoverTask.End, attachedTo original: FailoverTask) {

@@ -19,6 +19,8 @@ enum Fault: UInt8, CaseIterable, BitwiseCopyable {
     // Executors
     case executorCrash, executorHang, executorStartFailure, executorBroken, memoryExceeded, poisonTask
     case executorPause, executorUnfit
+    /// All executors of a worker are killed, and for some time the new ones too.
+    case sickWorker
     /// A session's initializer crashes its executor.
     case initializerCrash
     /// A session's initializer never ends.
@@ -65,7 +67,7 @@ enum Fault: UInt8, CaseIterable, BitwiseCopyable {
         case .repeatedReport: 300
         case .slowStore: 1_000
         case .schedulerCrash: 15
-        case .engineLoss, .engineFailure: 150
+        case .engineLoss, .engineFailure, .sickWorker: 150
         }
     }
 
@@ -73,7 +75,7 @@ enum Fault: UInt8, CaseIterable, BitwiseCopyable {
     static let injected: [Fault] = [
         .partition, .oneWayPartition, .connectionCut, .workerCrash, .clientCrash, .longPause,
         .pauseWithExecutors, .pauseOfAll, .slowNode, .executorBroken, .executorPause, .memoryExceeded,
-        .outage, .engineLoss, .engineFailure,
+        .outage, .engineLoss, .engineFailure, .sickWorker,
     ]
 }
 

@@ -21,6 +21,7 @@ extension World {
             note(nil) { "for \(milliseconds(length)) ms nobody can connect" }
             for index in 1...(workers.count + clients.count) { network.refuse(index, until: now + length) }
         case .workerCrash: crashWorker()
+        case .sickWorker: sickenWorker()
         case .engineLoss: loseEngine()
         case .engineFailure: breakEngine()
         case .clientCrash:
@@ -106,6 +107,17 @@ extension World {
         // Sometimes the peer is told, and sometimes it has to find out itself.
         guard random.happens(700) else { return }
         queue.plan(.connectionLost(connection: connection), at: now + random.interval(.zero, .seconds(1)))
+    }
+
+    private func sickenWorker() {
+        let (worker, length) = (random.element(of: workers), someDuration())
+        guard case .serving = worker.stage, worker.offer.engine == 0 else { return }
+        coverage.count(.sickWorker)
+        note(nil, at: worker.index) {
+            "for \(milliseconds(length)) ms, worker \(worker.index) has no executors"
+        }
+        worker.sickUntil = max(worker.sickUntil, now + length)
+        for executor in worker.executors where executor.phase == .ready { executor.die() }
     }
 
     private func crashWorker() {

@@ -116,6 +116,7 @@ struct Submission {
     let dependencies: [UInt64]
     /// The task that submits this one, if it is one.
     var parent: TaskID?
+    var isRepeated = false
 }
 
 /// A value that an attempt produced and others read. Equal tokens represent equal values.
@@ -168,6 +169,10 @@ struct Assignment {
     let isCounted: Bool
     /// The attempt that this one follows. Its value is the input `handedOn`.
     var predecessor: AttemptID?
+    /// Whether the scheduler allows a batch, and whether the worker has sent it in one with the attempt
+    /// before.
+    var mayGather = false
+    var isBatched = false
     /// The version of its function.
     var version: UInt32 = 0
     /// The session of the worker that received the attempt.

@@ -52,7 +52,7 @@ struct ReadRecords {
         case .runInside:
             let worker = SessionID(try body.uint64("worker"))
             records.append(.runInside(try assignment(&body, record, bytes), on: worker))
-        case .transfer, .memoryReport, .batchReport, .reply:
+        case .transfer, .memoryReport, .batchReport, .reply, .suspended:
             throw WireError("no client here asks for \(type)")
         }
     }
@@ -157,7 +157,8 @@ struct ReadRecords {
         spec.function = isConversion ? Workload.conversionFunction : head.function
         return Assignment(
             attempt: head.attempt, spec: spec, isConversion: isConversion, inputs: inputs, rank: head.rank,
-            devices: head.devices, isCounted: head.isCounted, predecessor: head.predecessor?.attempt)
+            devices: head.devices, isCounted: head.isCounted, predecessor: head.predecessor?.attempt,
+            mayGather: record.flags & Wire.Record.mayGather != 0)
     }
 
     private func input(

@@ -111,6 +111,7 @@ extension SchedulerNode: SchedulerObserver, RecordObserver {
     func refused(_ id: TaskID) { ends[Int(OutcomeStatus.refused.rawValue)] += 1 }
 
     func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {
+        world.auditor.judged(verdict)
         if verdict == .committed { ends[Int(status.rawValue)] += 1 }
     }
 
@@ -135,6 +136,7 @@ extension SchedulerNode: SchedulerObserver, RecordObserver {
             world.auditor.concluded(task)
             if reason == .deadlineExceeded { world.auditor.deadlineNoticed(task) }
             world.note(task) { "scheduler: concluded as \(status) \(reason)" }
+        case .notifyStarted: if let task { world.auditor.cancellationRefused(task) }
         case .blame:
             if lastDeath != world.now { world.complain("a task is blamed, and no worker has died", task) }
             if let task { world.note(task) { "scheduler: it may be why its worker is gone" } }

@@ -50,7 +50,7 @@ extension SchedulerNode {
             case .sessionClosed(let session): unfinished[session] = nil
             case .submitted(let submission): unfinished[submission.task.session]? += 1
             case .ended(let end): unfinished[end.task.session]? -= 1
-            case .dispatched, .cancelled, .released, .restarted: break
+            case .dispatched, .cancelled, .released, .restarted, .mayHaveRun, .suspended: break
             }
         }
     }

@@ -10,7 +10,7 @@ struct StoredEntry: Hashable {
         case watermark, clientLeft, clientReturned, fetched, restarted, snapshot, workerJoined, workerLeft
         case endedWithObject, service
         case submittedByJob = 128
-        case undispatched
+        case undispatched, mayHaveRun, suspended, knowsAllWorkers
     }
 
     let kind: Kind
@@ -44,6 +44,8 @@ struct StoredEntry: Hashable {
         case .cancelled(let task): kind == .cancelled && session == task.session
         case .ended(let end): (kind == .ended || kind == .endedWithObject) && session == end.task.session
         case .released(let id, _, _): kind == .released && session == id
+        case .mayHaveRun(let id, _, _): kind == .mayHaveRun && session == id
+        case .suspended(let id, _): kind == .suspended && session == id
         case .restarted: kind == .restarted
         }
     }

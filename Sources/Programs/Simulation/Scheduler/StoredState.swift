@@ -20,6 +20,7 @@ struct StoredState {
         /// Their functions. A client that returns repeats them.
         var initializers: Set<UInt64> = []
         var hasLeft = false
+        var suspendedUpTo: UInt64 = 0
         /// The batches of the tasks that jobs have submitted.
         var batches: [UInt64: ArraySlice<UInt8>] = [:]
     }
@@ -55,11 +56,14 @@ struct StoredState {
         case .released:
             let first = content.number(at: 0)
             for offset in 0..<content.number(at: 8) { sessions[id]?.tasks[first + offset]?.isReleased = true }
+        case .suspended: sessions[id]?.suspendedUpTo = content.number(at: 0)
         case .clientLeft: sessions[id]?.hasLeft = true
         case .clientReturned: sessions[id]?.hasLeft = false
         case .workerJoined: workers.insert(content.number(at: 0))
         case .workerLeft: workers.remove(content.number(at: 0))
-        case .watermark, .fetched, .restarted, .snapshot, .service, .undispatched: return
+        case .watermark, .fetched, .restarted, .snapshot, .service, .undispatched, .mayHaveRun,
+            .knowsAllWorkers:
+            return
         }
     }
 
@@ -88,6 +92,7 @@ struct StoredState {
             ) {
                 return ("has other definitions", nil)
             }
+            if new.suspendedUpTo != old.suspendedUpTo { return ("is wrong about a suspension", nil) }
             if new.hasLeft != old.hasLeft { return ("is wrong about whether a client has left", nil) }
             for sequence in Set(new.tasks.keys).union(old.tasks.keys).sorted() {
                 let task = TaskID(session: id, sequence: sequence)

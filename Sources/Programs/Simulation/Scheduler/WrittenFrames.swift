@@ -94,7 +94,8 @@ struct WrittenFrames {
         switch record {
         case .submit(let submission): submit(submission, record, payloads)
         case .cancel(let sequence, let alsoRunning):
-            self.record(.cancel, record, flags: alsoRunning ? 1 : 0) { $0.uint64(sequence) }
+            let scope: CancelScope = alsoRunning ? .evenIfRunning : .unlessBegun
+            self.record(.cancel, record, flags: scope.flags) { $0.uint64(sequence) }
         case .release(let first, let count):
             self.record(.release, record) { body in
                 body.uint32(1)
@@ -155,7 +156,9 @@ struct WrittenFrames {
         latest = (Function(number: spec.function, kind: spec.kind), submission.sequence)
         let options = number(of: spec.options)
         let payload = payloads.add(spec)
-        record(.submit, meaning, flags: submission.parent == nil ? 0 : 1) { body in
+        let flags =
+            (submission.parent == nil ? 0 : 1) | (submission.isRepeated ? Wire.Submission.isRepeated : 0)
+        record(.submit, meaning, flags: flags) { body in
             body.submissionHead(
                 sequence: submission.sequence, function: function, options: options, kind: spec.kind,
                 parent: submission.parent, dependencies: submission.dependencies)

@@ -22,6 +22,8 @@ final class JobWorkload: ServiceWorkload {
     private var jobs: [String: Stored] = [:]
     private var confirmed: [String] = []
     private var starts: [Int64] = []
+    /// The jobs that have run, and those of which a client was told that they never do.
+    private var (begun, neverBegun) = (Set<String>(), Set<String>())
 
     init(_ world: ServiceWorld) { self.world = world }
 
@@ -30,9 +32,9 @@ final class JobWorkload: ServiceWorkload {
         let id = world.random.element(of: confirmed)
         user.call("jobs", "cancel", id) { [self] _, reply in
             guard reply.value == .bool(true) else { return }
-            world.expect(
-                jobs[id]?.isCancelled == true || jobs[id]?.end == "cancelled",
-                "the job \(id) is not cancelled")
+            world.expect(jobs[id]?.end == "cancelled", "the job \(id) is not cancelled")
+            world.expect(!begun.contains(id), "the job \(id) is cancelled before it began, and has run")
+            neverBegun.insert(id)
         }
     }
 
@@ -103,6 +105,8 @@ final class JobWorkload: ServiceWorkload {
         let id = "\(EncodedValue.label(ofArgument: argument))"
         guard let fails = fails[id] else { return nil }
         world.met(.jobRan)
+        begun.insert(id)
+        world.expect(!neverBegun.contains(id), "the job \(id) starts, and was cancelled before it began")
         world.expect(jobs[id] != nil, "the job \(id) starts before it is stored")
         return !fails
     }

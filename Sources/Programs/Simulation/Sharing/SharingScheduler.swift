@@ -57,7 +57,7 @@ final class SharingScheduler {
         guard let handle = core.task(task.id) else { return }
         world.note("\(task.id) is cancelled")
         task.isCancelled = true
-        absorb(.cancelRequested(handle, alsoRunning: alsoRunning))
+        absorb(.cancelRequested(handle, alsoRunning ? .evenIfRunning : .unlessBegun))
     }
 
     func release(_ task: SharedTask) {

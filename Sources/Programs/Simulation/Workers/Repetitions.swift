@@ -19,7 +19,8 @@ extension WorkerNode {
     func mayRepeat(_ record: Record) {
         switch record {
         case .returned(let attempt):
-            if world.auditor.isInternal(attempt.task) { return }
+            // The cluster's own workers return an attempt once, so the scheduler may use its number again.
+            if offer.engine == 0 || world.auditor.isInternal(attempt.task) { return }
         case .finished(let report):
             if report.value != nil || world.auditor.isInternal(report.attempt.task) { return }
         case _: return

@@ -57,7 +57,13 @@ final class VirtualExecutor {
     /// last of them.
     private(set) var failedStarts = 0
     private var failedAt = Instant.origin
+    private(set) var hasHungAtStart = false
     private var wasReady = false
+    /// Whether the last process was ready and ran nothing when it died, and the last task that it had begun.
+    private(set) var diedIdle = false
+    var lastTask = TaskID(session: SessionID(0), sequence: 0)
+    /// The values that wait for the rest of their batch. They outlive the process, in its journal.
+    var gathered: [Report] = []
     private var lastRequest = Instant.origin
     private var lastMessage = Instant.origin
     var world: World { worker.world }
@@ -128,9 +134,10 @@ final class VirtualExecutor {
         lastRequest = .origin
         // The worker first reads what the previous process wrote.
         var delay = world.random.interval(.milliseconds(5), .milliseconds(80))
-        if world.faultOccurs(.executorStartFailure) {
+        let isSick = world.now < worker.sickUntil && world.faults.has(.sickWorker)
+        if isSick || world.faultOccurs(.executorStartFailure) {
             // This takes a minute, in which nothing else would happen.
-            if !world.setting.theme.isDense, world.random.happens(200) { return }
+            if !isSick, !world.setting.theme.isDense, world.random.happens(200) { return }
             phase = .dead
             send(.died, after: delay)
             return
@@ -163,6 +170,7 @@ final class VirtualExecutor {
 
     /// The worker kills the process. What the process has not written yet is lost.
     func kill(_ cause: KillCause) {
+        if !wasReady { hasHungAtStart = true }
         if phase != .dead, phase != .absent { die() }
         switch cause {
         case .memory, .broken: break
@@ -187,6 +195,7 @@ final class VirtualExecutor {
 
     func die() {
         let running = seats.count { $0 != nil }
+        diedIdle = running == 0 && phase == .ready
         leavesSuspects = running > 1 && initializing == nil
         for (seat, run) in seats.enumerated() {
             guard let run else { continue }
@@ -198,6 +207,11 @@ final class VirtualExecutor {
             world.auditor.runVanished(run.assignment, on: worker.index, isAlone: running == 1)
         }
         for request in queue { neverBegins(request) }
+        // With several seats, the worker cannot tell that these were not read, and may blame them at once.
+        if seats.count > 1 {
+            for unread in inSocket where unread.generation == generation { neverBegins(unread.request) }
+            inSocket.removeAll { $0.generation == generation }
+        }
         phase = .dead
         removeAll()
         var delay = Interval.microseconds(200)
@@ -227,6 +241,12 @@ final class VirtualExecutor {
 
     // MARK: The socket
 
+    func write(_ assignment: Assignment, to seat: Seat, isBatched: Bool) {
+        var marked = assignment
+        marked.isBatched = isBatched
+        write(.run(marked, seat: Int(seat.number)))
+    }
+
     func write(_ request: ExecutorRequest) {
         if case .run(let assignment, let seat) = request {
             written[assignment.attempt] = seat
@@ -244,7 +264,12 @@ final class VirtualExecutor {
         world.queue.plan(.toExecutor(address, request), at: lastRequest)
     }
 
+    func sendGathered() {
+        for report in exchange(&gathered, with: []) { send(.finished(report), after: .microseconds(5)) }
+    }
+
     func send(_ message: ExecutorMessage, after delay: Interval) {
+        if !gathered.isEmpty { sendGathered() }
         lastMessage = max(lastMessage, world.now + delay)
         world.queue.plan(.fromExecutor(address, message), at: lastMessage)
     }
@@ -269,7 +294,7 @@ final class VirtualExecutor {
             guard phase == .starting else { return }
             phase = .ready
             wasReady = true
-            failedStarts = 0
+            (failedStarts, hasHungAtStart) = (0, false)
         }
         worker.messages.append((place, message))
         worker.wake()
@@ -290,12 +315,14 @@ final class VirtualExecutor {
             queue.append(request)
             runNext()
         case .retract(let attempt):
+            sendGathered()
             guard let position = queue.firstIndex(where: { $0.attempt == attempt }) else {
                 return world.coverage.count(.retractedTooLate)
             }
             queue.remove(at: position)
             giveBack(attempt)
         case .stop(let attempt, let timedOut):
+            sendGathered()
             stop(attempt, timedOut: timedOut)
         }
     }

@@ -78,6 +78,7 @@ extension VirtualExecutor {
         runs += 1
         var run = VirtualRun(assignment: assignment, number: runs, since: world.now)
         seats[seat] = run
+        lastTask = assignment.attempt.task
         judgeBeginning(of: assignment, in: seat)
         var duration = ordinaryDuration(of: assignment.spec) * world.slowness(of: worker.index)
         if assignment.isConversion { duration = .microseconds(150) }
@@ -274,7 +275,15 @@ extension VirtualExecutor {
         seats[seat] = nil
         answered(running.attempt)
         runs += 1
-        send(.finished(report), after: world.random.interval(.microseconds(5), .microseconds(40)))
+        if reason == .functionNotLoadable {
+            _ = world.auditor.update(running.attempt.task) { $0.runsNotLoaded += 1 }
+        }
+        if status == .value, case .run(let next, seat)? = queue.first, next.isBatched {
+            world.coverage.count(.batched)
+            gathered.append(report)
+        } else {
+            send(.finished(report), after: world.random.interval(.microseconds(5), .microseconds(40)))
+        }
         if world.faultOccurs(.executorUnfit) {
             isHung = true
             isUnfit = true

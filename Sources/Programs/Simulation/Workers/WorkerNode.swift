@@ -23,6 +23,8 @@ final class WorkerNode: Node {
     /// How long the next crash lasts; nil for a random time.
     var absence: Interval?
     var stage = Stage.absent
+    /// Until then, its executors die as they start.
+    var sickUntil = Instant.origin
     var core: WorkerStateMachine
     private var actions: [Action] = []
     var carried: [Carried?] = []
@@ -133,18 +135,6 @@ final class WorkerNode: Node {
     func uses(_ connection: Int) -> Bool { connector?.connection == connection }
     var connection: Int? { connector?.connection }
     var connectedSince: Instant? { connector?.connectedSince }
-
-    /// Whether the worker and all executors that it has started are ready.
-    var isFit: Bool {
-        guard case .serving = stage else { return false }
-        return executors.allSatisfy { $0.isFit }
-    }
-
-    func recover() { for executor in executors { executor.recover() } }
-    var state: String { "\(stage), executors \(executors.map(\.state).joined(separator: " "))" }
-
-    /// An executor that is running an attempt, for the injection of faults.
-    var busyPlace: Int? { executors.firstIndex { $0.isBusy } }
 
     // MARK: The turn
 
@@ -318,12 +308,13 @@ final class WorkerNode: Node {
         let spec = assignment.spec
         let function = row(
             of: Definition(session: assignment.attempt.task.session, number: spec.function))
-        let order = AttemptOrder(
+        var order = AttemptOrder(
             id: assignment.attempt, function: function,
             kind: assignment.isConversion ? .python : spec.kind, timeout: spec.timeout, grace: spec.grace,
             rank: assignment.rank, devices: assignment.devices,
             owner: world.setting.owner(of: assignment.attempt.task.session), isCounted: assignment.isCounted,
             predecessor: assignment.predecessor)
+        order.mayGather = assignment.mayGather
         guard let handle = core.admit(order) else { return send(.returned(assignment.attempt)) }
         while carried.count <= handle.index { carried.append(nil) }
         definitions.retain(function)
@@ -363,6 +354,10 @@ final class WorkerNode: Node {
                 executors[place].endIsKnown()
                 if let session = executors[place].initializing {
                     absorb(.initializerEnded(session, in: executor), now)
+                } else if executors[place].diedIdle,
+                    core.hasBegunNothing(executor, after: executors[place].lastTask)
+                {
+                    absorb(.executorWasIdle(executor), now)
                 }
                 forgetRetractions()
                 absorb(.executorDied(executor), now)
@@ -443,7 +438,7 @@ final class WorkerNode: Node {
             world.note(sent.assignment.attempt.task) {
                 "worker \(index): sends it to executor \(executor.int)"
             }
-            executors[executor.int].write(.run(sent.assignment, seat: Int(seat.number)))
+            executors[executor.int].write(sent.assignment, to: seat, isBatched: core.isBatched(handle))
             if core.isAside(handle) { executors[executor.int].stayAside(sent.assignment) }
         case .retract(let handle, let executor):
             // The outcome may have arrived after this decision of the core, in the same turn.

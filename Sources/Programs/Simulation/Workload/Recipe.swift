@@ -21,6 +21,8 @@ enum Recipe: CaseIterable, BitwiseCopyable {
     case shortBehindLong
     /// So many tasks that wait for others that some have to run these themselves.
     case nestedTogether
+    /// So many short tasks that they run in batches, while their client cancels some.
+    case backlog
 
     /// One task, and what its client does with it.
     struct Step {
@@ -36,7 +38,7 @@ enum Recipe: CaseIterable, BitwiseCopyable {
 
     func isPossible(in setting: Setting) -> Bool {
         switch self {
-        case .retried, .lateTogether, .shortBehindLong: true
+        case .retried, .lateTogether, .shortBehindLong, .backlog: true
         case .opaqueForSome, .retriedWithInputs: setting.has(.graphs)
         case .largeAmongSmall: Self.cpusMax(setting) > 1
         case .nestedTogether: setting.has(.nested) && !setting.has(.drains)
@@ -66,6 +68,7 @@ enum Recipe: CaseIterable, BitwiseCopyable {
         case .retriedWithInputs: return Self.retriedWithInputs(plain, &random)
         case .largeAmongSmall: return Self.largeAmongSmall(plain, Self.cpusMax(setting), &random)
         case .shortBehindLong: return Self.shortBehindLong(plain, setting, &random)
+        case .backlog: return Self.backlog(plain, setting, &random)
         case .nestedTogether:
             plain.behaviour = .parent
             // More than can wait outside of their slots.
@@ -114,6 +117,19 @@ enum Recipe: CaseIterable, BitwiseCopyable {
                 step.cancelsRunning = random.happens(700)
             }
             return step
+        }
+    }
+
+    private static func backlog(_ plain: TaskSpec, _ setting: Setting, _ random: inout RandomNumbers)
+        -> [Step]
+    {
+        var spec = plain
+        (spec.function, spec.valueBytes) = (setting.shortestFunction, 0)
+        (spec.duration, spec.grace) = (random.interval(.milliseconds(4), .milliseconds(14)), .seconds(1))
+        return (0..<random.number(30...90)).map { _ in
+            Step(
+                spec: spec,
+                cancelledAfter: random.happens(400) ? random.interval(.zero, .milliseconds(400)) : nil)
         }
     }
 

@@ -19,6 +19,8 @@ enum Pause: BitwiseCopyable {
     case forOriginal
     /// See `Gates.swift`.
     case atGate
+    /// See `Suspensions.swift`.
+    case forClient
 }
 
 /// An attempt that a returning worker has.
@@ -71,7 +73,8 @@ extension Scheduler {
             occupy(task, holding)
         }
         if survivor.devices != 0 { takeDevices(survivor.devices, for: task, of: worker) }
-        if row.flags.contains(.cancelledUnlessStarted) { retract(task, from: worker, into: &actions) }
+        if mayHaveBegun(task) { refuseCancellation(of: task, into: &actions) }
+        if tasks[task].flags.contains(.cancelledUnlessStarted) { retract(task, from: worker, into: &actions) }
         if takeover.endWait(BlockedAttempt(task: survivor.task, attempt: survivor.attempt)) {
             let (holder, attempt) = waiter(survivor.task, survivor.attempt)
             blocked(holder, attempt, into: &actions)
@@ -83,6 +86,8 @@ extension Scheduler {
         guard sessions.isCurrent(session), workers.isCurrent(worker) else { return }
         sessions[session.row].remember(worker: worker.row)
     }
+
+    package func isOrphan(_ task: TaskHandle) -> Bool { isLive(task) && pause(of: task.row) == .forWorker }
 
     /// Why a waiting task is paused; nil if it is not.
     func pause(of task: TaskRow) -> Pause? {
@@ -115,6 +120,7 @@ extension Scheduler {
         if tasks[task].flags.contains(.idempotent) {
             becomeReady(task, now: now)
         } else {
+            tasks[task].mayHaveRun = true
             conclude(task, .lost, .notIdempotent, now: now, into: &actions)
         }
     }

@@ -14,6 +14,8 @@ package struct TaskFacts: Sendable, BitwiseCopyable {
     package var undispatched: UInt32
     package var isCancelled: Bool
     package var isReleased: Bool
+    /// Whether it needs the fact `mayHaveRun`.
+    package var mayHaveRun: Bool
 }
 
 extension Scheduler {
@@ -44,7 +46,8 @@ extension Scheduler {
             submitted: row.submitted, ended: ended, dispatched: ended == nil ? dispatched(task) : 0,
             undispatched: ended == nil ? undispatched(task) : 0,
             isCancelled: ended == nil && row.flags.contains(.cancelled),
-            isReleased: row.flags.contains(.released))
+            isReleased: row.flags.contains(.released),
+            mayHaveRun: ended == nil && row.mayHaveRun && row.flags.contains(.idempotent))
     }
 
     private func undispatched(_ task: TaskHandle) -> UInt32 {

@@ -20,6 +20,10 @@ package enum Fact: Hashable, Sendable, BitwiseCopyable {
     /// The task will end as cancelled, whatever its current attempt still reports.
     case cancelled(TaskID)
     case ended(End)
+    /// The functions of the idempotent ones among these tasks may have been called.
+    case mayHaveRun(SessionID, first: UInt64, count: UInt64)
+    /// No task up to this one is placed; see `Suspensions.swift`.
+    case suspended(SessionID, upTo: UInt64)
     /// The client will not use these outcomes again.
     case released(SessionID, first: UInt64, count: UInt64)
     /// A new scheduler continued from here. Its attempts have higher numbers than all before.

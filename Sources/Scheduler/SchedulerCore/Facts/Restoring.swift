@@ -36,10 +36,13 @@ extension Scheduler {
     /// Handles `Event.leadTaken`.
     @inline(never) mutating func resume(awaitsWorkers: Bool, now: Instant, into actions: inout [Action]) {
         precondition(log.keepsFacts, "only a scheduler that keeps facts can resume")
+        keep(.restarted, .restarted, into: &actions)
         for session in sessions.rows.indices where sessions.rows[session].isOpen {
             sessions[SessionRow(session)].accepted = sessions.rows[session].watermark
+            sessions[SessionRow(session)].restoredUpTo = sessions.rows[session].watermark
+            // No worker knows of the tasks that have run inside others.
+            if sessions.rows[session].isNested { doubtRestored(of: SessionRow(session), into: &actions) }
         }
-        keep(.restarted, .restarted, into: &actions)
         takeover.begin(awaitsWorkers: awaitsWorkers)
         skipAttemptNumbers()
         let waiting = waitingTasks().filter { pause(of: $0) == nil }
@@ -104,6 +107,12 @@ extension Scheduler {
         case .released(let id, let first, let count):
             guard let session = sessions.find(id) else { return }
             _ = release(session, first: first, count: count, into: &actions)
+        case .mayHaveRun(let id, let first, let count):
+            if let session = sessions.find(id) {
+                markAsRun(session, first: first, count: count, into: &actions)
+            }
+        case .suspended(let id, let last):
+            if let session = sessions.find(id) { sessions[session].suspendedUpTo = last }
         case .restarted:
             skipAttemptNumbers()
         }
@@ -147,6 +156,7 @@ extension Scheduler {
             at: end.at, status: end.status, reason: end.reason, codec: end.codec,
             value: holdValue(of: task, TaskEnd(end)), cause: .none, causeGeneration: 0)
         tasks[task].attempt = end.attempt
+        if end.attempt > 0 { tasks[task].mayHaveRun = true }
         tasks[task].flags.subtract(.ofAttempt)
         tasks.enter(.ended(ending), task)
         tasks.enter(.settled(ending), task)

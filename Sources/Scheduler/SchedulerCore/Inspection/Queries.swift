@@ -127,6 +127,7 @@ extension Scheduler {
             if stored.uploading.contains(handle.row) { return .waitsForUpload }
             if let pause = pause(of: handle.row) {
                 if pause == .atGate { return .waitsAtGate }
+                if pause == .forClient { return .waitsForClient }
                 return pause == .forWorker ? .waitsForItsWorker : .waitsForOriginal
             }
             return .waitsForDependencies(missing: missing, first: firstMissing(handle.row))

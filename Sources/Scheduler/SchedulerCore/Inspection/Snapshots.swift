@@ -143,6 +143,8 @@ package enum Explanation: Equatable, Sendable, BitwiseCopyable {
     case waitsForRoom(WorkerHandle)
     /// See `Gates.swift`.
     case waitsAtGate
+    /// It is suspended.
+    case waitsForClient
     /// Its client is still sending its arguments, or the value that it puts.
     case waitsForUpload
     /// It is from a previous scheduler, and a worker that has not returned yet may have it.

@@ -62,6 +62,10 @@ extension Scheduler {
     /// Places the first task of a lane. Returns false if no worker has room for it.
     mutating func placeOne(_ lane: LaneRow, now: Instant, into actions: inout [Action]) -> Bool {
         let task = tasks.front(queues.lanes[lane])
+        if isSuspended(task) {
+            waitForClient(task)
+            return true
+        }
         let hasGates = !gates.closed.isEmpty
         if hasGates, waitIfGateIsClosed(task) { return true }
         let row = tasks[task]
@@ -73,7 +77,9 @@ extension Scheduler {
         let isLong = weight >= Estimates.weightOfLong
         // If there are other engines, a task may be long in one backend only; see `take`.
         let limit = loadLimit(row, isLong: isHost || isLong && !backends.isInUse)
-        let worker = worker(for: row, limit, isLong: isLong)
+        let worker =
+            failing.isEmpty
+            ? worker(for: row, limit, isLong: isLong) : workingWorker(for: row, limit, isLong: isLong)
         guard worker != .none else {
             takeBacklogBack(for: task, into: &actions)
             return false
@@ -120,6 +126,16 @@ extension Scheduler {
             return choose(task, .freeSlot)
         }
         return worker
+    }
+
+    /// Leaves out the workers that are paused for tasks of this kind; see `FailingWorkers.swift`.
+    @inline(never) private mutating func workingWorker(for task: TaskRecord, _ limit: LoadLimit, isLong: Bool)
+        -> WorkerRow
+    {
+        let paused = workersPaused(for: task.requirement).filter { placement.members[Int($0)].pauses.isEmpty }
+        for worker in paused { placement.setPauses(.failing, of: worker) }
+        defer { for worker in paused { placement.setPauses([], of: worker) } }
+        return worker(for: task, limit, isLong: isLong)
     }
 
     private mutating func noteHeldUp(_ requirement: RequirementID) {

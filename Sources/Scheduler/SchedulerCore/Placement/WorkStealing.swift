@@ -49,6 +49,7 @@ extension Scheduler {
             let row = tasks[task]
             left -= 1
             if isStealable(row), placement.canRun(row.requirement, ofGroup: thief),
+                failing.isEmpty || !isOnlyFreeAsFailing(thief, for: row.requirement),
                 !backends.isInUse || isWorthMoving(row, from: victim, to: thief)
             {
                 if isBetterLeft(row, at: victim) {

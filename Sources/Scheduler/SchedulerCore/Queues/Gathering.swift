@@ -26,8 +26,8 @@ extension Scheduler {
             lane != .none, queues.lanes[lane].count >= Limits.gatheringBacklogMin
         else { return nil }
         let row = tasks[task.row]
-        // A client takes a task for cancelled unless it has heard of its start. That matters most for one
-        // with effects. A nested client keeps a process while it waits.
+        // The outcome of a task that must not start twice is too precious to wait. A client that cancels
+        // waits for its answer, and a nested one keeps a process meanwhile.
         guard row.flags.contains(.idempotent), row.flags.isDisjoint(with: .unwanted),
             queues.lanes[lane].session == row.session, !sessions[row.session].isNested
         else { return nil }

@@ -20,6 +20,10 @@ struct SessionRecord {
     var watermark: UInt64 = 0
     /// The last sequence number that the client was told, or is about to be told, is accepted.
     var accepted: UInt64 = 0
+    /// The last task that came from the store, while it is open which of these have run; otherwise 0.
+    var restoredUpTo: UInt64 = 0
+    /// See `Suspensions.swift`.
+    var suspendedUpTo: UInt64 = 0
     /// The number of submissions that the store has not confirmed.
     var unrecorded: UInt32 = 0
     /// Whether its client is a task. Such a task keeps its process while it waits for the tasks of this

@@ -60,6 +60,7 @@ extension Scheduler {
             if isLive(handle), tasks[handle.row].isGuest {
                 switch tasks[handle.row].phase {
                 case .ready:
+                    if isSuspended(handle.row) { return .none }
                     if stored.missing == 0 || !waitIfValueIsMissing(handle.row) { return handle.row }
                     continue
                 case .waiting, .delayed: if shared.groups[group].isActor { return .none }

@@ -19,6 +19,8 @@ package struct TaskOptions: Hashable, Sendable, BitwiseCopyable {
     package var backoffMaxMilliseconds: UInt32
     /// The time from the submission to the end, including everything in between. 0 for no deadline.
     package var deadlineMilliseconds: UInt32
+    /// Whether an earlier scheduler got the submission too, and may have started the task without storing it.
+    package var isRepeated = false
     package var sharing = Sharing.none
 
     package init(

@@ -16,6 +16,7 @@ extension Scheduler {
             dropUncommitted(report, into: &actions)
             if let holding = following(report.worker, report.task, report.attempt) {
                 // The attempt that it followed did not end with the value that the worker had assumed.
+                if report.mayHaveCalled { noteRun(of: report.task.row, into: &actions) }
                 leaveChain(report.task.row, holding, now: now, into: &actions)
                 announce(now: now, into: &actions)
                 return .dropped
@@ -24,10 +25,16 @@ extension Scheduler {
             return .stale
         }
         let task = report.task.row
+        if report.lacksExecutor, noteFailingWorker(of: report, now: now) {
+            returned(report.task, report.attempt, report.worker, now: now, into: &actions)
+            return .dropped
+        }
+        if !failing.isEmpty { noteWorkingExecutor(of: report) }
         let isHost = shared.isHost(task)
         if !isHost { learn(task, report) }
         if backends.isInUse, !isHost, !tasks[task].isGuest { judgeBackend(task, report, now: now) }
         let sequel = isHost ? sequelOfHost(task, report) : sequel(task, report)
+        if report.mayHaveCalled, sequel != .commit || isHost { noteRun(of: task, into: &actions) }
         settleShare(task, report)
         moveFollowerAside(task)
         unhold(task)
@@ -36,6 +43,7 @@ extension Scheduler {
         if sequel != .commit { dropUncommitted(report, into: &actions) }
         switch sequel {
         case .commit:
+            if report.mayHaveCalled { tasks[task].mayHaveRun = true }
             let end = TaskEnd(
                 status: report.status, reason: report.reason, codec: report.codec,
                 worker: report.worker.row, ranMicroseconds: report.ranMicroseconds,
@@ -82,20 +90,19 @@ extension Scheduler {
         let row = tasks[task]
         if row.flags.contains(.cancelled) { return report.status == .cancelled ? .commit : .cancel }
         if row.flags.contains(.expired) { return .expire }
-        let isWanted = !row.flags.contains(.cancelledUnlessStarted)
-        if backends.isInUse, isWanted, isUnfit(task, report) { return .runElsewhere }
+        if row.flags.contains(.cancelledUnlessStarted), !report.mayHaveCalled { return .cancel }
+        if backends.isInUse, isUnfit(task, report) { return .runElsewhere }
         switch report.status {
         case .value, .cancelled, .timedOut, .refused:
             return .commit
         case .exception:
-            let isRetried = report.allowsRetry && row.retriesLeft > 0 && isWanted
+            let isRetried = report.allowsRetry && row.retriesLeft > 0
             return isRetried ? .retry : .commit
         case .lost:
             switch report.reason {
             case .executorCrashed, .memoryLimit:
                 if isCallOfEndingActor(task) { return .lose }
-                let again =
-                    row.flags.contains(.idempotent) && isWanted && row.crashes < Limits.executorCrashesMax
+                let again = row.flags.contains(.idempotent) && row.crashes < Limits.executorCrashesMax
                 return again ? .repeatAfterCrash : .commit
             case .workerLost:
                 return .lose
@@ -204,59 +211,6 @@ extension Scheduler {
         let row = tasks[task]
         return row.flags.isSuperset(of: [.retracting, .idempotent]) && row.flags.isDisjoint(with: .unwanted)
             && !row.isGuest && workers[worker].backend == Backends.native && gates.closed.isEmpty
-    }
-
-    mutating func cancel(
-        _ handle: TaskHandle, alsoRunning: Bool, now: Instant, into actions: inout [Action]
-    ) {
-        guard isLive(handle) else {
-            counters.stale += 1
-            return
-        }
-        let task = handle.row
-        if !alsoRunning, pause(of: task) == .forWorker {
-            // Only its worker knows whether it is running.
-            tasks[task].flags.insert(.cancelledUnlessStarted)
-            return
-        }
-        // A task that runs inside another one has started.
-        if !alsoRunning, case .inside = tasks[task].phase { return }
-        switch tasks[task].phase {
-        case .vacant, .ended, .settled:
-            return
-        case .waiting, .inside:
-            break
-        case .delayed:
-            timers.void += 1
-        case .ready:
-            queues.remove(task, &tasks)
-        case .recording:
-            unhold(task)
-        case .assigned(let holding), .following(let holding):
-            askToCancel(handle, holding.worker, alsoRunning: alsoRunning, into: &actions)
-            return
-        }
-        conclude(task, .cancelled, .clientRequest, now: now, into: &actions)
-        announce(now: now, into: &actions)
-    }
-
-    /// Asks the worker that holds the task, because only the worker knows whether it is running.
-    private mutating func askToCancel(
-        _ handle: TaskHandle, _ worker: WorkerRow, alsoRunning: Bool, into actions: inout [Action]
-    ) {
-        let flags = tasks[handle.row].flags
-        let attempt = tasks[handle.row].attempt
-        if flags.contains(.cancelled) { return }
-        if alsoRunning {
-            tasks[handle.row].flags.insert(.cancelled)
-            keep(.cancelled(taskID(handle.row)), .cancelled(handle), into: &actions)
-            // The task is already being stopped because of its deadline.
-            if flags.contains(.expired) { return }
-            actions.append(.stop(handle, attempt: attempt, on: workers.handle(worker)))
-        } else if !flags.contains(.started), !flags.contains(.cancelledUnlessStarted) {
-            tasks[handle.row].flags.insert(.cancelledUnlessStarted)
-            if !flags.contains(.retracting) { retract(handle.row, from: worker, into: &actions) }
-        }
     }
 
     mutating func released(

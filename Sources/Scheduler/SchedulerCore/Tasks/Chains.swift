@@ -74,7 +74,7 @@ extension Scheduler {
         let follower = tasks[next]
         guard case .waiting(missing: 1) = follower.phase, follower.requirement == row.requirement,
             follower.flags.contains(.idempotent), !follower.flags.contains(.needsNeutral),
-            estimates.isShort(follower.function), isInnocent(follower),
+            estimates.isShort(follower.function), isInnocent(follower), !isSuspended(next),
             !shared.isInUse || shared[next].kind == .none
         else { return .none }
         return next

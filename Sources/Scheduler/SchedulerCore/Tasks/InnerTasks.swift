@@ -72,11 +72,13 @@ extension Scheduler {
         }
         let task = report.task.row
         if report.status == .lost {
-            // The wait was over before the client began with it.
+            // The wait was over before the client began with it, or the client is gone.
+            noteRun(of: task, into: &actions)
             requeue(task, now: now)
             return .dropped
         }
         if report.status == .exception, report.allowsRetry, tasks[task].retriesLeft > 0 {
+            noteRun(of: task, into: &actions)
             retry(task, after: report, now: now)
             return .dropped
         }
@@ -109,7 +111,7 @@ extension Scheduler {
             if shared.isInUse, shared[task].kind != .none, row.phase.ending == nil { return .lendSlot }
             switch row.phase {
             case .ready:
-                return canRunInside(row, on: worker) && missingValues(of: task).isEmpty
+                return !isSuspended(task) && canRunInside(row, on: worker) && missingValues(of: task).isEmpty
                     ? .run(task) : .lendSlot
             case .waiting, .following:
                 let isUploading = stored.uploading.contains(task)

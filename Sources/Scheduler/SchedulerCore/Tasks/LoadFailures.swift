@@ -26,6 +26,9 @@ struct LoadFailures {
     /// The attempts since its last retry that were dropped; see `UnfitWorkers.swift`.
     var unfit: [SessionID] = []
     var unfitMicroseconds: Int64 = 0
+    /// When each worker first had no executor for it, and those that have been tried for long enough.
+    var withoutExecutor: [SessionID: Instant] = [:]
+    var givenUp: Set<SessionID> = []
 }
 
 extension AttemptReport {

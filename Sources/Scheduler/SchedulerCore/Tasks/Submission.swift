@@ -161,6 +161,7 @@ extension Scheduler {
         row.requirement = requirement
         row.flags = options.idempotent ? [.idempotent] : []
         if options.needsNeutral { row.flags.insert(.needsNeutral) }
+        row.mayHaveRun = options.isRepeated && options.idempotent
         row.retriesLeft = options.idempotent ? options.retries : 0
         row.priority = options.priority
         row.policy = options.idempotent ? policies.take(options) : .none
@@ -275,7 +276,7 @@ extension Scheduler {
                 forgetIfUnneeded(handle.row, into: &actions)
             case .restarted:
                 takeover.restartRecorded()
-            case .sessionOpened, .sessionClosed, .cancelled, .released:
+            case .sessionOpened, .sessionClosed, .cancelled, .released, .mark:
                 break
             }
         }

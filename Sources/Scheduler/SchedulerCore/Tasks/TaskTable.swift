@@ -59,6 +59,8 @@ struct TaskFlags: OptionSet, BitwiseCopyable {
 /// A row of the table. The fields are ordered by size, to avoid padding.
 struct TaskRecord: BitwiseCopyable {
     var phase: Phase
+    /// Whether an attempt that is over may have called the function. It fits into the padding of `phase`.
+    var mayHaveRun = false
     var sequence: UInt64
     var submitted: Instant
     var generation: UInt32

@@ -1,4 +1,5 @@
-// Tasks that have failed because of what is installed on their worker, such as a missing module.
+// Tasks that have failed because of their worker: it lacks a module or memory, or their initializer fails
+// there. For a worker without executors, see `FailingWorkers.swift`.
 //
 // Such a worker fails tasks faster than others run them, so it would get nearly all. The attempt is dropped
 // instead, and the task's requirement is refined to one that leaves the worker out. It then waits in a queue
@@ -71,6 +72,7 @@ extension Scheduler {
         _ report: AttemptReport, to requirement: RequirementID, now: Instant, into actions: inout [Action]
     ) -> Verdict {
         let task = report.task.row
+        if report.mayHaveCalled { noteRun(of: task, into: &actions) }
         if tasks[task].phase.holding != nil {
             settleShare(task, report)
             moveFollowerAside(task)
@@ -99,9 +101,10 @@ extension Scheduler {
     private func worker(ofMovable report: AttemptReport) -> WorkerRow? {
         guard isLive(report.task) else { return nil }
         let (task, row) = (report.task.row, tasks[report.task.row])
-        let wasCalled = !report.isLoadError && report.reason != .initializerFailed
-        guard row.attempt == report.attempt, row.flags.isDisjoint(with: .unwanted),
-            row.flags.contains(.idempotent) || !wasCalled, !shared.isCall(task),
+        // A cancellation that has come too late changes nothing.
+        let unwanted: TaskFlags = report.mayHaveCalled ? [.cancelled, .expired] : .unwanted
+        guard row.attempt == report.attempt, row.flags.isDisjoint(with: unwanted),
+            row.flags.contains(.idempotent) || !report.mayHaveCalled, !shared.isCall(task),
             !shared.isPoolHost(task) || report.reason == .initializerFailed,
             // An actor that was asked to leave is placed again anyway.
             !shared.isHost(task) || !shared[task].isLeaving
@@ -114,7 +117,7 @@ extension Scheduler {
         return workers[report.worker.row].backend == Backends.native ? report.worker.row : nil
     }
 
-    private func ownWorkers(serving requirement: RequirementID) -> Set<SessionID> {
+    func ownWorkers(serving requirement: RequirementID) -> Set<SessionID> {
         var found: Set<SessionID> = []
         for index in placement.members.indices
         where placement.canRun(requirement, ofGroup: placement.members[index].group) {

@@ -80,6 +80,7 @@ extension Scheduler {
             guard case .following(let holding) = tasks[task].phase else {
                 preconditionFailure("what follows is in that phase")
             }
+            noteRun(of: task, into: &actions)
             leaveChain(task, holding, now: now, into: &actions)
             announce(now: now, into: &actions)
         }
@@ -98,6 +99,7 @@ extension Scheduler {
 
     mutating func startDraining(_ handle: WorkerHandle) {
         guard workers.isCurrent(handle), !workers[handle.row].isDraining else { return }
+        if !failing.isEmpty { renewPatience(after: handle) }
         workers[handle.row].isDraining = true
         shared.markAll()
         let backend = workers[handle.row].backend

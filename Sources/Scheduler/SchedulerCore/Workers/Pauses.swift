@@ -19,6 +19,10 @@ package struct PauseReasons: OptionSet, Hashable, Sendable, BitwiseCopyable {
     package static let suspected = PauseReasons(rawValue: 1 << 1)
     /// It is kept beyond its lease, because the network may be down.
     package static let silent = PauseReasons(rawValue: 1 << 2)
+    /// It has no executors for tasks of some kind, and still gets the others; see `FailingWorkers.swift`.
+    package static let failing = PauseReasons(rawValue: 1 << 3)
+    /// The store does not know it yet, so the next scheduler would not ask it what it has run.
+    package static let joining = PauseReasons(rawValue: 1 << 4)
 }
 
 package enum PauseEvent: Sendable, BitwiseCopyable {
@@ -35,7 +39,7 @@ struct LastResort: BitwiseCopyable {
 }
 
 extension Placement {
-    fileprivate mutating func setPauses(_ pauses: PauseReasons, of worker: WorkerRow) {
+    mutating func setPauses(_ pauses: PauseReasons, of worker: WorkerRow) {
         let member = members[Int(worker)]
         if !member.pauses.isEmpty { groups[member.group].paused -= 1 }
         if !pauses.isEmpty { groups[member.group].paused += 1 }
@@ -56,7 +60,7 @@ extension Placement {
 extension Scheduler {
     mutating func absorb(_ event: PauseEvent, of handle: WorkerHandle, into actions: inout [Action]) {
         guard workers.isCurrent(handle), !workers[handle.row].isDraining else { return }
-        let (worker, before) = (handle.row, pauses(of: handle))
+        let (worker, before) = (handle.row, placement.members[Int(handle.row)].pauses)
         var (reasons, resort) = (before, LastResort(worker: worker))
         switch event {
         case .began(let more): reasons.formUnion(more)
@@ -111,13 +115,15 @@ extension Scheduler {
     /// Empty for a worker that drains or has left.
     package func pauses(of worker: WorkerHandle) -> PauseReasons {
         guard workers.isCurrent(worker), !workers[worker.row].isDraining else { return [] }
-        return placement.members[Int(worker.row)].pauses
+        return placement.members[Int(worker.row)].pauses.union(isPausedAsFailing(worker) ? .failing : [])
     }
 
     /// Nil unless a paused worker could run such a task. O(workers).
     func explainPauses(_ requirement: RequirementID) -> Explanation? {
         var (first, count): (WorkerRow, UInt32) = (.none, 0)
-        for (index, member) in placement.members.enumerated() where !member.pauses.isEmpty {
+        let withoutExecutors = Set(workersPaused(for: requirement))
+        for (index, member) in placement.members.enumerated()
+        where !member.pauses.isEmpty || withoutExecutors.contains(WorkerRow(index)) {
             guard placement.canRun(requirement, ofGroup: member.group) else { continue }
             if count == 0 { first = WorkerRow(index) }
             count += 1

@@ -27,6 +27,7 @@ final class ActionRunner: Part {
     private let traffic: StoreTraffic
     private let shortages: Shortages
     private let recorder: Recorder
+    private let hosting: ServiceHosting
 
     /// The actions that are being performed.
     private var running: [Action] = []
@@ -36,13 +37,15 @@ final class ActionRunner: Part {
         _ losses: WorkerLosses, _ outbox: Outbox, _ definitions: Definitions, _ causes: Causes,
         _ actors: ActorDirectory, _ payloads: Payloads, _ lineages: Lineages, _ results: BatchResults,
         _ readers: BatchReaders, _ outcomes: OutcomeWriter, _ assigner: AssignWriter, _ staging: Staging,
-        _ ends: AttemptEnds, _ traffic: StoreTraffic, _ shortages: Shortages, _ recorder: Recorder
+        _ ends: AttemptEnds, _ traffic: StoreTraffic, _ shortages: Shortages, _ recorder: Recorder,
+        _ hosting: ServiceHosting
     ) {
         (self.tables, self.objects, self.history, self.telemetry) = (tables, objects, history, telemetry)
         (self.losses, self.outbox, self.definitions, self.causes) = (losses, outbox, definitions, causes)
         (self.actors, self.payloads, self.lineages, self.results) = (actors, payloads, lineages, results)
         (self.readers, self.outcomes, self.assigner, self.staging) = (readers, outcomes, assigner, staging)
         (self.ends, self.traffic, self.shortages, self.recorder) = (ends, traffic, shortages, recorder)
+        self.hosting = hosting
     }
 
     /// Runs all pending actions, including those that are appended meanwhile.
@@ -59,6 +62,7 @@ final class ActionRunner: Part {
         switch action {
         case .record(let number, let entry):
             recorder.record(number, entry)
+            if hosting.isInUse, case .ended(let task) = entry { hosting.checkAttempts(of: tasks[task].id) }
         case .accept(let session, let upTo):
             // A task does not end before what it has submitted is accepted.
             if let client = peers.client(session) {
@@ -94,9 +98,7 @@ final class ActionRunner: Part {
             conclude(task, status, reason, cause: cause)
         case .deliver(let task):
             outcomes.deliver(task)
-        case .notifyStarted(let task):
-            guard let client = peers.client(tasks[task].client) else { return }
-            outbox.notifyStart(of: task, to: client)
+        case .notifyStarted(let task): notifyStart(of: task)
         case .forget(let task):
             forget(task)
         case .dropValue(let task, let handle):
@@ -114,6 +116,15 @@ final class ActionRunner: Part {
             worker.isDraining = true
             traffic.sendDrain(to: worker, flags: worker.drainFlags)
         }
+    }
+
+    private func notifyStart(of task: TaskHandle) {
+        for told in results.isInUse ? results.attachedTasks(of: task) : [] where core.awaitsOriginal(told) {
+            if let reader = peers.client(tasks[told].client) { outbox.notifyStart(of: told, to: reader) }
+        }
+        guard let client = peers.client(tasks[task].client) else { return }
+        if client.isJob { hosting.reportStart(of: task) }
+        outbox.notifyStart(of: task, to: client)
     }
 
     private func blame(_ task: TaskHandle, for handle: WorkerHandle) {
@@ -144,7 +155,7 @@ final class ActionRunner: Part {
             switch entry {
             case .submitted(let handle), .dispatched(let handle), .cancelled(let handle), .ended(let handle):
                 task = handle
-            case .sessionOpened, .sessionClosed, .released, .restarted: return nil
+            case .sessionOpened, .sessionClosed, .released, .restarted, .mark: return nil
             }
         case .supply(let handle, _, _), .assign(let handle, _, _, _, _), .retract(let handle, _, _),
             .runInside(let handle, _, _), .stop(let handle, _, _), .freeSlot(let handle, _, _),
@@ -200,7 +211,7 @@ final class ActionRunner: Part {
             firstCause: first)
         tasks.make(outcome, payload: payload, for: task)
         if let watchedName { telemetry.feed?.concluded(entry.id, named: watchedName, outcome, at: now) }
-        if status == .lost {
+        if status == .lost, reason != .clientRequest {
             logger.warning("task lost", metadata: ["task": "\(entry.id)", "reason": "\(reason)"])
         }
         telemetry.publish(.taskFailed(entry.id, status, reason, detail: detail))

@@ -122,6 +122,9 @@ final class Causes: Part {
         let place = place(of: entry)
         let options = peers.client(entry.client)?.options.usable(entry.options)
         switch reason {
+        case .clientRequest where status == .lost:
+            return
+                "\(task) was cancelled while it waited for another attempt, and an earlier one may have run"
         case .clientRequest:
             return entry.attempt == 0
                 ? "\(task) was cancelled on request before it had started"

@@ -63,7 +63,7 @@ final class BatchRequests: Part {
             } else {
                 for (_, owner, sequences) in ofJobs {
                     for task in sequences.sorted().compactMap({ core.task(owner.handle, sequence: $0) }) {
-                        absorb(.cancelRequested(task, alsoRunning: true))
+                        absorb(.cancelRequested(task, .evenIfRunning))
                     }
                 }
                 for member in members { departures.close(member, .closed) }

@@ -229,6 +229,8 @@ final class BatchResults: Part {
         attached[original, default: []] += readers
     }
 
+    func attachedTasks(of original: TaskHandle) -> [TaskHandle] { attached[original] ?? [] }
+
     func removeAttached(to original: TaskHandle) -> [TaskHandle]? { attached.removeValue(forKey: original) }
 
     /// The client has returned, and holds its results again.

@@ -222,6 +222,12 @@ final class LeftSessions: Part {
 
     /// Ends those tasks of a kept session that cannot go on without its client, or are of no use to anybody.
     func endWhatNeeds(_ client: ClientPeer) {
+        if client.hasLeft, core.suspendedUpTo(client.handle) > 0 {
+            logger.warning(
+                "a client was lost while it cancelled many tasks, so all its waiting tasks are cancelled",
+                metadata: client.about.metadata)
+            absorb(.suspensionAbandoned(client.handle))
+        }
         guard client.batch?.kind == .abandoned else { return }
         let incomplete = Set(client.uploads.queue.map(\.task))
         for task in core.tasks(of: client.handle) {
@@ -229,7 +235,7 @@ final class LeftSessions: Part {
             else { continue }
             let isUseless = client.isInsideTask && !goesOnForJob(task, of: client)
             if isUseless || core.actor(task) != nil || incomplete.contains(task) {
-                absorb(.cancelRequested(task, alsoRunning: true))
+                absorb(.cancelRequested(task, .evenIfRunning))
             } else if snapshot.phase == .inside {
                 let report = AttemptReport(
                     task: task, attempt: snapshot.attempt, worker: tasks[task].worker, status: .lost,

@@ -82,17 +82,20 @@ final class Explainer: Part {
         return details
     }
 
+    private func describeLostValue(of task: TaskID) -> String {
+        "waits for the value of task \(task), which was lost and is being computed again"
+    }
+
     private func describe(_ explanation: Explanation) -> String {
         switch explanation {
         case .waitsForDependencies(let missing, let first):
             return describeDependencies(missing: missing, first: core.id(of: first))
-        case .waitsForLostValue(let task):
-            return
-                "waits for the value of task \(core.id(of: task)), which was lost and is being computed again"
+        case .waitsForLostValue(let task): return describeLostValue(of: core.id(of: task))
         case .waitsForUpload: return "waits for its large arguments, which its client is still sending"
         case .waitsForItsWorker:
             return "waits for the workers of the previous scheduler to return, because one of them may run it"
         case .waitsForOriginal: return "waits for the task of a batch to which it is attached"
+        case .waitsForClient: return "is suspended while its client cancels many tasks"
         case .waitsAtGate: return "waits in line: others of its function wait for a lock, a queue or an event"
         case .waitsForActor(let host): return actors.describe(waitForActor: host)
         case .waitsForSeat(let executors, let concurrency):
@@ -158,7 +161,8 @@ final class Explainer: Part {
             return ""
         }
         return
-            "; it needs a package that is missing on \(counted(UInt32(unfit.workers.count), "other worker"))"
+            "; it needs a package or something else that is missing on "
+            + counted(UInt32(unfit.workers.count), "other worker")
     }
 
     private func describeExpectedWorker(_ requirement: RequirementID) -> String {

@@ -203,7 +203,7 @@ final class Inspector: Part {
         guard let handle = core.task(id), let task = core.snapshot(of: handle), !task.hasEnded else {
             return core.ended(id) == nil && core.task(id) == nil ? nil : false
         }
-        absorb(.cancelRequested(handle, alsoRunning: true))
+        absorb(.cancelRequested(handle, .evenIfRunning))
         return true
     }
 

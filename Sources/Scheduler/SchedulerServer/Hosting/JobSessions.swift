@@ -56,7 +56,7 @@ final class JobSessions: Part {
     /// The number of a job's function, and of its options.
     private static var definitionNumber: UInt32 { 1 }
 
-    private func run(_ job: Job, sequence: UInt64, arguments: EncodedValue) {
+    private func run(_ job: Job, sequence: UInt64, arguments: EncodedValue, isRepeated: Bool) {
         let (id, client) = (TaskID(session: job.session, sequence: sequence), session(of: job))
         if let task = core.task(id) {
             if core.snapshot(of: task)?.phase == .settled { hosting.reportEnd(of: task) }
@@ -70,7 +70,7 @@ final class JobSessions: Part {
         if sequence > watermark + 1 { absorb(.sequencesSkipped(client.handle, upTo: sequence - 1)) }
         do throws(WireError) {
             try define(job, client)
-            try take(.submit, from: client) {
+            try take(.submit, flags: isRepeated ? Submission.isRepeated : 0, from: client) {
                 $0.submissionHead(
                     sequence: sequence, function: Self.definitionNumber, options: Self.definitionNumber,
                     kind: job.kind, parent: nil, dependencies: [])
@@ -144,10 +144,10 @@ final class JobSessions: Part {
     }
 
     private func take(
-        _ type: RecordType, from client: ClientPeer, body: (inout ByteWriter) -> Void
+        _ type: RecordType, flags: UInt8 = 0, from client: ClientPeer, body: (inout ByteWriter) -> Void
     ) throws(WireError) {
         var writer = ByteWriter()
-        let start = writer.beginRecord(type)
+        let start = writer.beginRecord(type, flags: flags)
         body(&writer)
         writer.endRecord(start)
         let frame = StoredRecord((writer.take(), []), .ofNoPeer).frame
@@ -167,13 +167,14 @@ final class JobSessions: Part {
         switch effect {
         case .reply(let reply, let caller):
             hosting.reply(reply, to: caller)
-        case .run(let job, let sequence, let arguments): run(job, sequence: sequence, arguments: arguments)
+        case .run(let job, let sequence, let arguments, let isRepeated):
+            run(job, sequence: sequence, arguments: arguments, isRepeated: isRepeated)
         case .release(let task):
             if let session = core.session(task.session) {
                 absorb(.released(session, first: task.sequence, count: 1))
             }
-        case .cancel(let id):
-            if let task = core.task(id) { absorb(.cancelRequested(task, alsoRunning: true)) }
+        case .cancel(let id, let scope):
+            if let task = core.task(id) { absorb(.cancelRequested(task, scope)) }
         case .closeJob(let session): closeJob(session)
         case .message(let message, let session):
             hosting.send(message, toWorker: session)

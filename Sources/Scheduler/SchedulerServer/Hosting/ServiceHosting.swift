@@ -76,7 +76,7 @@ final class ServiceHosting: Part {
         guard toldAt != now else { return host }
         (toldAt, wasCalled) = (now, true)
         let time = configuration.wallClock?().nanoseconds ?? (now + configuration.clockOrigin).nanoseconds
-        (host.now, host.instant) = (time / 1_000, now)
+        host.setTime(time / 1_000, at: now)
         return host
     }
 
@@ -197,15 +197,32 @@ final class ServiceHosting: Part {
         let due = attemptsCheckedAt + Limits.ownerCheckInterval
         guard now >= due else { return attemptsDue = due }
         attemptsCheckedAt = now
-        host.checkAttempts { attempt in
-            guard let task = core.task(attempt.task).flatMap({ core.snapshot(of: $0) }) else { return false }
-            return task.attempt == attempt.number && [.assigned, .following, .inside].contains(task.phase)
+        host.checkAttempts(isRunning: isRunning)
+    }
+
+    /// An attempt of the task has ended. What it holds must be free before anybody can learn of that.
+    func checkAttempts(of task: TaskID) {
+        guard host.watchesAttempts(of: task), core.task(task).map({ core.isOrphan($0) }) != true else {
+            return
         }
+        services.checkAttempts(of: task, isRunning: isRunning)
+        tables.decideAgain()
+    }
+
+    private func isRunning(_ attempt: AttemptID) -> Bool {
+        guard let task = core.task(attempt.task).flatMap({ core.snapshot(of: $0) }) else { return false }
+        return task.attempt == attempt.number && [.assigned, .following, .inside].contains(task.phase)
+    }
+
+    /// The task of a job is running, or may have run.
+    func reportStart(of task: TaskHandle) {
+        services.attemptStarted(AttemptID(task: tasks[task].id, number: max(tasks[task].attempt, 1)))
     }
 
     /// The outcome of a job's task has been recorded.
     func reportEnd(of task: TaskHandle) {
         guard let ended = core.snapshot(of: task) else { return }
+        if core.mayHaveBegun(task) { reportStart(of: task) }
         if ended.reason != .unservable {
             services.offerOutcome(of: ended.id) {
                 let problem = ended.status == .value ? "" : causes.firstCause(of: task).message

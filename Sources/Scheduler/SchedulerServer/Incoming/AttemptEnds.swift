@@ -1,5 +1,6 @@
 // The ends of attempts. An outcome is stored as it arrived if the core commits it, and dropped otherwise.
 
+import Logging
 import ObjectCore
 import ObjectStore
 import SchedulerCore
@@ -113,7 +114,8 @@ final class AttemptEnds: Part {
             reason: head.reason, codec: codec, isRetryable: isRetryable(head, record, of: frame, task),
             ranMicroseconds: head.ranMicroseconds, valueBytes: UInt32(clamping: valueBytes),
             isHeld: isHeld && head.status == .value,
-            argumentBytes: tasks.holds(task) ? Int(tasks[task].submissionBytes) : 0)
+            argumentBytes: tasks.holds(task) ? Int(tasks[task].submissionBytes) : 0,
+            lacksMemory: head.reason == .memoryLimit && Self.saysNotRun(StoredRecord(record, of: frame)))
         let ended = EndedAttempt(
             report: report, head: head, outcome: StoredRecord(record, of: frame), hasOutput: hasOutput,
             isInside: worker == nil)
@@ -156,7 +158,8 @@ final class AttemptEnds: Part {
         let (head, task) = (ended.head, ended.report.task)
         if head.reason == .limitExceeded, !ended.isInside, staging.repeatAtLargerStore(ended) { return false }
         let submitted = core.isCurrent(task) ? core.submitted(task) : now
-        let mayLack = ended.hasOutput || head.reason == .initializerFailed
+        let mayLack = ended.hasOutput || head.reason == .initializerFailed || ended.report.lacksMemory
+        let wasFailing = ended.report.lacksExecutor && core.pauses(of: ended.report.worker).contains(.failing)
         let verdict =
             if mayLack, let requirement = requirement(avoidingWorkerOf: ended) {
                 core.move(ended.report, to: requirement, now: now, into: &actions)
@@ -166,6 +169,9 @@ final class AttemptEnds: Part {
                 core.finish(ended.report, storage: storage, now: now, into: &actions)
             }
         observer?.finished(head.attempt, head.status, verdict)
+        if ended.report.lacksExecutor, !wasFailing, verdict == .dropped {
+            logger.warning("worker paused: \(ended.outcome.detail())")
+        }
         if verdict != .stale {
             if let worker = peers.worker(ended.report.worker) { worker.lastAttemptEnd = now }
             if ended.hasOutput {
@@ -360,13 +366,15 @@ final class AttemptEnds: Part {
         return hasRoom ? try? placements.intern(demand) : requirements.known(demand)
     }
 
+    /// These are the words of `AttemptValues` in all releases. Those about an executor begin otherwise.
+    private static func saysNotRun(_ outcome: StoredRecord) -> Bool {
+        outcome.detail().hasPrefix("Worker ") && outcome.detail().hasSuffix("or send less.")
+    }
+
     private static func lack(of ended: EndedAttempt) -> String? {
-        if ended.head.reason == .initializerFailed {
-            // The words of `PackageEnvironments`, and those of a worker whose release has no `packages`.
-            let words = ended.outcome.detail()
-            let isOlder = words.hasSuffix("'packages_need_a_newer_worker'")
-            if isOlder || words.hasPrefix("the packages cannot be installed") { return "packages" }
-        }
+        // That includes the installation of packages and of shipped code.
+        if ended.head.reason == .initializerFailed { return "initializer" }
+        if ended.report.lacksMemory { return "memory for \(ended.head.attempt.task)" }
         return ended.outcome.exceptionSummary()?["lack"]?.string
     }
 

@@ -25,6 +25,7 @@ final class ClientRecords: Part {
     private let shortages: Shortages
     private let hosting: ServiceHosting
     private let batchRequests: BatchRequests
+    private let suspensions: SuspendRequests
 
     /// It is reused, so that a submission does not allocate.
     private var sequences: [UInt64] = []
@@ -34,13 +35,13 @@ final class ClientRecords: Part {
         _ placements: Placements, _ definitions: Definitions, _ actors: ActorDirectory, _ payloads: Payloads,
         _ results: BatchResults, _ readers: BatchReaders, _ chunks: ChunkSender, _ outcomes: OutcomeWriter,
         _ values: ClientValues, _ ends: AttemptEnds, _ shortages: Shortages, _ hosting: ServiceHosting,
-        _ batchRequests: BatchRequests
+        _ batchRequests: BatchRequests, _ suspensions: SuspendRequests
     ) {
         (self.tables, self.leadership, self.objects, self.outbox) = (tables, leadership, objects, outbox)
         (self.placements, self.definitions, self.actors) = (placements, definitions, actors)
         (self.payloads, self.results, self.readers, self.chunks) = (payloads, results, readers, chunks)
         (self.outcomes, self.values, self.ends, self.shortages) = (outcomes, values, ends, shortages)
-        (self.hosting, self.batchRequests) = (hosting, batchRequests)
+        (self.hosting, self.batchRequests, self.suspensions) = (hosting, batchRequests, suspensions)
     }
 
     func take(
@@ -68,10 +69,12 @@ final class ClientRecords: Part {
         case .cancel:
             let sequence = try body.uint64("sequence")
             try record.expectEnd(body)
-            if let task = core.task(client.handle, sequence: sequence) {
-                absorb(
-                    .cancelRequested(readers.original(of: task) ?? task, alsoRunning: record.flags & 1 != 0))
-            }
+            guard let task = core.task(client.handle, sequence: sequence) else { return }
+            absorb(.cancelRequested(readers.original(of: task) ?? task, CancelScope(flags: record.flags)))
+        case .suspend:
+            let (request, last) = (try body.uint64("request"), try body.uint64("sequence"))
+            try record.expectEnd(body)
+            suspensions.take(request, upTo: last, from: client)
         case .release:
             try release(&body, of: client)
         case .want:

@@ -117,13 +117,15 @@ final class Joining: Part {
     private func welcome(_ client: ClientPeer, _ transport: TransportHandle) {
         // A submission that is recorded has to contain its payload.
         let uploads = client.takesChunks && !client.isLasting
+        // Suspended tasks end with their client, so tasks that are meant to outlive it are never suspended.
+        let suspends = client.batch?.kind ?? .abandoned == .abandoned && !client.isInsideTask
         acceptor.welcome(
             transport,
             fields: [
                 Field("tasks", .unsigned(UInt64(tables.sessionTasks))),
                 Field("bytes", .unsigned(UInt64(configuration.creditBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
-                Field("forgets_options", .flag(true)),
+                Field("forgets_options", .flag(true)), Field("suspends", .flag(suspends)),
             ]
                 + (uploads
                     ? [Field("upload_bytes", .unsigned(UInt64(configuration.objects.objectBytesMin)))] : [])
@@ -209,7 +211,7 @@ final class Joining: Part {
         worker.returnsFrom = epoch
         if epoch == nil {
             welcome(worker: hello, transport)
-            returning.stopAwaiting(worker)
+            returning.noteReturnWithNothing(of: worker)
         }
         TaskAccess.joined(worker, in: tables)
         returning.recordJoining(of: worker, hello)

@@ -40,13 +40,13 @@ final class WorkerRecords: Part {
             if worker.isReturning { try returning.adopt(outcome: record, bytes, of: worker) }
             let isHeld = record.flags & Record.valueIsHeld != 0
             let finished = try ends.finish(record, bytes, of: frame, by: worker.handle, isHeld: isHeld)
+            if hosting.isInUse { hosting.checkAttempts(of: finished.task) }
             if !finished.isKnown, isHeld { outbox.forgetValue(of: finished.task, on: worker) }
         case .workerStarted:
             for attempt in try attempts(record, bytes) {
                 guard let task = core.task(attempt.task) else { continue }
                 absorb(.attemptStarted(task, attempt: attempt.number, by: worker.handle))
                 telemetry.feed?.started(task, attempt, on: worker.about.session, at: now)
-                if hosting.isInUse { hosting.services.attemptStarted(attempt) }
             }
         case .returned:
             for attempt in try attempts(record, bytes) {

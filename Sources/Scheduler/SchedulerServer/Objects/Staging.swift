@@ -192,6 +192,7 @@ final class Staging: Part {
     /// whether it does.
     func repeatAtLargerStore(_ ended: EndedAttempt) -> Bool {
         let report = ended.report
+        absorb(.taskMayHaveRun(report.task))
         guard let worker = peers.worker(report.worker),
             core.mayRunAgain(report.task, after: report.attempt, on: report.worker),
             case .int(let bytes)? = ended.outcome.exceptionSummary()?[OutcomeHead.resultBytesKey]

@@ -76,7 +76,7 @@ final class ActorDirectory: Part {
         try take()
         service.concerned = []
         while let id = service.killed.popLast() {
-            if let task = core.task(id) { absorb(.cancelRequested(task, alsoRunning: true)) }
+            if let task = core.task(id) { absorb(.cancelRequested(task, .evenIfRunning)) }
         }
     }
 

@@ -56,6 +56,13 @@ enum EntryKind: UInt8 {
     /// u64 sequence, u32 attempt: no worker has this task, which must not start twice. A reader that skips
     /// this errs on the safe side.
     case undispatched = 129
+    /// u64 first sequence, u64 count: the idempotent ones among these tasks may have run.
+    case mayHaveRun = 130
+    /// u64 sequence: no task up to this one is placed. 0 ends that.
+    case suspended = 131
+    /// u64 1 or 0, with the session 0: whether the stored workers can name all tasks that have begun without
+    /// a `mayHaveRun`. `restarted` means 0, because an older release writes none of this.
+    case knowsAllWorkers = 132
 
     /// A reader may skip kinds from this number on if it does not know them.
     static let firstOptional: UInt8 = 128

@@ -53,6 +53,10 @@ final class Recorder: Part {
             if state.sessions.contains(id.session) { writer.write(.cancelled, id.session, id.sequence) }
         case (.released(let id, let first, let count), _):
             if state.sessions.contains(id) { writer.write(.released, id, first, count) }
+        case (.mayHaveRun(let id, let first, let count), _):
+            if state.sessions.contains(id) { writer.write(.mayHaveRun, id, first, count) }
+        case (.suspended(let id, let last), _):
+            if state.sessions.contains(id) { writer.write(.suspended, id, last) }
         case (.restarted, _): writer.write(.restarted, .scheduler, leadership.epoch.rawValue)
         case (.submitted, _), (.ended, _):
             preconditionFailure("a fact about a task has the task as its entry")
@@ -136,6 +140,7 @@ final class Recorder: Part {
         let writer = CommitWriter(configuration)
         writer.write(.snapshot, .scheduler, leadership.epoch.rawValue)
         for token in state.workers.sorted() { writer.write(.workerJoined, .scheduler, token) }
+        if state.knowsAllWorkers { writer.write(.knowsAllWorkers, .scheduler, 1) }
         let clients = peers.allClients().filter(\.isDurable)
         for client in clients.sorted(by: { $0.about.session.rawValue < $1.about.session.rawValue }) {
             write(client, writer)
@@ -161,6 +166,8 @@ final class Recorder: Part {
             writer.write(.forgetFunction, of: session) { writer.bytes.uint32(number) }
         }
         writer.write(.watermark, session, core.snapshot(of: client.handle)?.watermark ?? 0)
+        let suspended = core.suspendedUpTo(client.handle)
+        if suspended > 0 { writer.write(.suspended, session, suspended) }
         if client.presence != .neverLeft { writer.write(.clientLeft, session) }
         if client.presence == .back { writer.write(.clientReturned, session) }
     }
@@ -168,7 +175,7 @@ final class Recorder: Part {
     private func writeTasks(of client: ClientPeer, _ writer: CommitWriter) {
         var options = SnapshotOptions(client, writer)
         defer { options.finish() }
-        var released: [UInt64] = []
+        var (released, run) = ([UInt64](), [UInt64]())
         for task in core.tasks(of: client.handle) {
             let (id, facts) = (tasks[task].id, core.facts(of: task))
             options.define(tasks[task].options)
@@ -182,7 +189,9 @@ final class Recorder: Part {
             if facts.dispatched > 0 { writer.write(dispatchOf: id, facts.dispatched) }
             if facts.isCancelled { writer.write(.cancelled, id.session, id.sequence) }
             if facts.isReleased { released.append(id.sequence) }
+            if facts.mayHaveRun { run.append(id.sequence) }
         }
+        for (first, count) in run.runs { writer.write(.mayHaveRun, client.about.session, first, count) }
         // After all submissions, because these may depend on released tasks.
         for (first, count) in released.runs { writer.write(.released, client.about.session, first, count) }
     }

@@ -58,6 +58,7 @@ final class Recovery: Part {
     private let joining: Joining
     private let jobs: JobSessions
     private let restorer: Restorer
+    private let suspensions: SuspendRequests
 
     /// A permanent error of the store, and the hash of the commit that is its reason, if any.
     private(set) var failure: String?
@@ -73,13 +74,13 @@ final class Recovery: Part {
         _ objects: ObjectTables, _ telemetry: Telemetry, _ readers: BatchReaders, _ values: ClientValues,
         _ hosting: ServiceHosting, _ recorder: Recorder, _ runner: ActionRunner, _ departures: Departures,
         _ batches: LeftSessions, _ batchRequests: BatchRequests, _ returning: ReturningWorkers,
-        _ joining: Joining, _ jobs: JobSessions, _ restorer: Restorer
+        _ joining: Joining, _ jobs: JobSessions, _ restorer: Restorer, _ suspensions: SuspendRequests
     ) {
         (self.tables, self.acceptor, self.state, self.leadership) = (tables, acceptor, state, leadership)
         (self.objects, self.telemetry, self.readers, self.values) = (objects, telemetry, readers, values)
         (self.hosting, self.recorder, self.runner, self.departures) = (hosting, recorder, runner, departures)
         (self.batches, self.batchRequests, self.returning) = (batches, batchRequests, returning)
-        (self.joining, self.jobs, self.restorer) = (joining, jobs, restorer)
+        (self.joining, self.jobs, self.restorer, self.suspensions) = (joining, jobs, restorer, suspensions)
         acceptor.standBy(now: now)
     }
 
@@ -148,8 +149,10 @@ final class Recovery: Part {
         leadership.settlesAt = now + (state.store.lease ?? .zero)
         returning.awaitWorkers()
         absorb(.leadTaken(awaitsWorkers: returning.isWaiting))
+        if !state.knowsAllWorkers { absorb(.attemptsUnknown) }
         // Tasks that end now need their outcomes before others are attached to them.
         runner.runActions()
+        state.record(knowsAllWorkers: true)
         for client in peers.allClients() {
             departures.awaitReturn(of: client)
             if objects.isInUse { values.storeRestoredPuts(of: client) }
@@ -196,8 +199,10 @@ final class Recovery: Part {
             if actions.isEmpty { recorder.storeSnapshotIfWanted() }
             if actions.isEmpty { joining.welcomeRecordedClients() }
             returning.confirmOutcomes()
+            returning.admitRecordedWorkers()
         }
         batchRequests.sendDelayedAnswers()
+        if actions.isEmpty { suspensions.answerRecorded() }
     }
 
     /// Gives up the peers that have not returned in time, and the sessions that have nothing left.

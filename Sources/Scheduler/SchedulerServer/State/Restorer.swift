@@ -112,6 +112,9 @@ final class Restorer: Part {
         case .cancelled: replay(.cancelled(TaskID(session: session, sequence: try entry.number())))
         case .ended, .endedWithObject: try restoreEnd(&entry)
         case .released: replay(.released(session, first: try entry.number(), count: try entry.number()))
+        case .mayHaveRun: replay(.mayHaveRun(session, first: try entry.number(), count: try entry.number()))
+        case .suspended: replay(.suspended(session, upTo: try entry.number()))
+        case .knowsAllWorkers: state.knowsAllWorkers = try entry.number() != 0
         case .watermark: absorb(.sequencesSkipped(try owner(session).handle, upTo: try entry.number()))
         case .clientLeft: batches.leaveToBatch(try owner(session))
         case .clientReturned: batches.takeFromBatch(try owner(session))
@@ -121,6 +124,7 @@ final class Restorer: Part {
             if let task { results.retain(task, from: time) }
         case .restarted:
             leadership.follow(Epoch(try entry.number()))
+            state.knowsAllWorkers = false
             replay(.restarted)
         case .snapshot: leadership.follow(Epoch(try entry.number()))
         case .workerJoined: state.workers.insert(try entry.number())

@@ -37,6 +37,8 @@ final class ReturningWorkers: Part {
     private var awaitedWorkers: Set<UInt64> = []
     private var formerWorkers: Set<UInt64> = []
     private var isAnyWorkerBack = false
+    /// The workers that get no tasks until so many commits are stored.
+    private var unrecordedWorkers: [(worker: WorkerHandle, commits: UInt64?)] = []
     private var workersDue = Instant.distantFuture
     /// When workers are told next which of their outcomes are stored.
     private var confirmationDue = Instant.distantFuture
@@ -72,15 +74,42 @@ final class ReturningWorkers: Part {
     /// Engines keep no work for a new scheduler. A worker in this process ends with it, but outlives a leader
     /// that only loses its lease.
     func recordJoining(of worker: WorkerPeer, _ hello: Hello) {
-        guard state.isDurable, let token = worker.processToken, worker.about.backend.isEmpty,
-            hello.fields["transport"]?.string != "inproc" || state.store.lease != nil,
-            state.workers.insert(token).inserted
-        else { return }
-        state.writer.write(.workerJoined, .scheduler, token)
+        guard state.isDurable else { return }
+        let outlivesLeader = hello.fields["transport"]?.string != "inproc" || state.store.lease != nil
+        var isUnrecorded = !unrecordedWorkers.isEmpty
+        if let token = worker.processToken, worker.about.backend.isEmpty, outlivesLeader {
+            if state.workers.insert(token).inserted {
+                state.writer.write(.workerJoined, .scheduler, token)
+                isUnrecorded = true
+            }
+        } else if state.knowsAllWorkers {
+            state.record(knowsAllWorkers: false)
+            isUnrecorded = true
+        }
+        guard isUnrecorded else { return }
+        absorb(.pause(worker.handle, .began(.joining)))
+        unrecordedWorkers.append((worker.handle, nil))
     }
 
-    /// The worker has said what it has, or has joined with nothing.
-    func stopAwaiting(_ worker: WorkerPeer) {
+    /// Call it when all entries of the turn are in commits.
+    func admitRecordedWorkers() {
+        for index in unrecordedWorkers.indices where unrecordedWorkers[index].commits == nil {
+            unrecordedWorkers[index].commits = state.commits
+        }
+        while let (worker, commits) = unrecordedWorkers.first, commits ?? .max <= state.confirmedCommits {
+            unrecordedWorkers.removeFirst()
+            absorb(.pause(worker, .ended(.joining)))
+            tables.decideAgain()
+        }
+    }
+
+    /// A worker that was awaited has dropped what it had, if it had anything.
+    func noteReturnWithNothing(of worker: WorkerPeer) {
+        if let token = worker.processToken, awaitedWorkers.contains(token) { absorb(.attemptsUnknown) }
+        stopAwaiting(worker)
+    }
+
+    private func stopAwaiting(_ worker: WorkerPeer) {
         guard let token = worker.processToken, awaitedWorkers.remove(token) != nil else { return }
         isAnyWorkerBack = true
         if formerWorkers.remove(token) != nil {
@@ -97,6 +126,7 @@ final class ReturningWorkers: Part {
         awaitedWorkers = []
         for token in missing { state.recordLeaving(token) }
         if !missing.isEmpty {
+            absorb(.attemptsUnknown)
             logger.warning(
                 "workers of the previous scheduler have not returned; their tasks run elsewhere",
                 metadata: ["workers": "\(missing.count)"])
@@ -111,9 +141,15 @@ final class ReturningWorkers: Part {
         var body = record.reader(bytes)
         let head = try OutcomeHead(decoding: &body)
         // Only the previous scheduler knew why it had the attempt stopped.
-        if head.status == .cancelled || adopt(head.attempt, devices: 0, of: worker) { return }
+        if head.status == .cancelled { return noteRun(of: head.attempt) }
+        if adopt(head.attempt, devices: 0, of: worker) { return }
+        noteRun(of: head.attempt)
         // It may come from values that were never stored, so it must not be offered to the next scheduler.
         if mayRunAgain(head.attempt.task) { worker.reports.rejected.append(head.attempt) }
+    }
+
+    private func noteRun(of attempt: AttemptID) {
+        if let task = core.task(attempt.task) { absorb(.taskMayHaveRun(task)) }
     }
 
     private func mayRunAgain(_ id: TaskID) -> Bool {
@@ -135,6 +171,7 @@ final class ReturningWorkers: Part {
         var disowned: [AttemptID] = []
         for attempt in held.attempts where !adopt(attempt.id, devices: attempt.devices, of: worker) {
             disowned.append(attempt.id)
+            noteRun(of: attempt.id)
         }
         objects.dropUnannounced(of: worker)
         worker.returnsFrom = nil

@@ -13,6 +13,9 @@ final class StateLog {
     var sessions: Set<SessionID> = []
     /// The process tokens of the workers that the store knows.
     var workers: Set<UInt64> = []
+    /// Whether only these can have started tasks that the store takes for not begun.
+    var knowsAllWorkers = false
+    private var leftWorkers: [UInt64] = []
     /// The number of the core's last fact, and of the last one that is recorded.
     var lastNumber: UInt64 = 0
     private var recordedUpTo: UInt64 = 0
@@ -41,6 +44,10 @@ final class StateLog {
     @discardableResult func commit() -> Bool {
         let before = commits
         if isDurable {
+            for token in leftWorkers where !workers.contains(token) {
+                writer.write(.workerLeft, .scheduler, token)
+            }
+            leftWorkers.removeAll(keepingCapacity: true)
             for commit in writer.takeCommits() { append(commit) }
         } else if lastNumber > committedUpTo {
             append(placeholder)
@@ -72,9 +79,15 @@ final class StateLog {
         return toldUpTo
     }
 
+    func record(knowsAllWorkers: Bool) {
+        self.knowsAllWorkers = knowsAllWorkers
+        writer.write(.knowsAllWorkers, .scheduler, knowsAllWorkers ? 1 : 0)
+    }
+
+    /// The entry comes last in its turn, after the facts about the tasks that the worker may have run.
     func recordLeaving(_ token: UInt64?) {
         guard let token, workers.remove(token) != nil else { return }
-        writer.write(.workerLeft, .scheduler, token)
+        leftWorkers.append(token)
     }
 
     private func append(_ commit: [UInt8]) {

@@ -37,6 +37,7 @@ extension TaskOptions {
             priority: asked.priority, backoffMilliseconds: asked.backoffMilliseconds,
             backoffMaxMilliseconds: asked.backoffMaxMilliseconds,
             deadlineMilliseconds: asked.deadlineMilliseconds)
+        isRepeated = submission.isRepeated
         if asked.sharing.isShared { sharing = asked.sharing(of: submission.kind) }
     }
 }

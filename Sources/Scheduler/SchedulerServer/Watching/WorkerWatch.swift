@@ -92,6 +92,8 @@ extension PauseReasons {
     package var texts: [String] {
         (contains(.shortOfMemory) ? ["short of memory"] : [])
             + (contains(.suspected) ? ["suspected by gossip"] : []) + (contains(.silent) ? ["silent"] : [])
+            + (contains(.failing) ? ["unable to start executors"] : [])
+            + (contains(.joining) ? ["not stored yet"] : [])
     }
 
     /// For a task that `workers` could run. These are the reasons of the first paused one.

@@ -128,6 +128,10 @@ extension WorkerLoop {
         executors.reportEnd(of: process, over: link.outgoing)
         if process.activity == .initializer {
             absorb(.initializerEnded(process.initializing, in: process.index))
+        } else if process.activity == .nothing, let last = process.lastTask,
+            core.hasBegunNothing(process.index, after: last)
+        {
+            absorb(.executorWasIdle(process.index))
         }
         absorb(.executorDied(process.index))
         if process.fields.isEmpty, process.environment != .own {

@@ -21,6 +21,8 @@ final class ExecutorPool {
 
     /// By the index of the executor. One that has ended stays until it is replaced.
     private(set) var processes: [ExecutorProcess?] = []
+    /// Why each executor has last failed to start. Its next process may be starting by now.
+    private(set) var startErrors: [ExecutorIndex: String] = [:]
     private(set) var memoryAt = Instant.distantFuture
     private let configuration: WorkerConfiguration
     private let logger: Logger
@@ -93,6 +95,8 @@ final class ExecutorPool {
             body.fields(fields)
         }
     }
+
+    func noteStartError(_ why: String, of executor: ExecutorIndex) { startErrors[executor] = why }
 
     /// Returns false if it is of another release.
     func noteReady(_ process: ExecutorProcess, _ fields: [Field], now: Instant) -> Bool {
@@ -213,6 +217,8 @@ final class ExecutorPool {
             process.status = .signal(9)
         }
         process.explainEnd()
+        startErrors[process.index] =
+            process.fields.isEmpty || process.activity == .nothing ? process.startFailure : nil
         close(process, poller, now: now)
         process.closeDeadline = .distantFuture
         do { try poller.unwatch(process.endDescriptor) } catch {

@@ -119,6 +119,13 @@ final class ExecutorProcess {
                 + "memory runs out"
     }
 
+    /// The last task that it has begun; nil for an executable that is too old to note that.
+    var lastTask: TaskID? {
+        guard fields["hosts"] != nil else { return nil }
+        let numbers = journalNumbers([24..<32, 32..<40])
+        return TaskID(session: SessionID(numbers[0]), sequence: numbers[1])
+    }
+
     /// The session that `activity` refers to.
     var initializing: SessionID { SessionID(journalNumber(16..<24)) }
 

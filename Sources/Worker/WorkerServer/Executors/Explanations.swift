@@ -6,7 +6,8 @@ import WorkerCore
 
 extension WorkerConfiguration {
     func describe(
-        _ status: OutcomeStatus, _ reason: OutcomeReason, _ attempt: AttemptID, _ process: ExecutorProcess?
+        _ status: OutcomeStatus, _ reason: OutcomeReason, _ attempt: AttemptID, _ process: ExecutorProcess?,
+        startError: String? = nil
     ) -> String {
         let worker = name
         switch status {
@@ -18,7 +19,7 @@ extension WorkerConfiguration {
             return
                 "Its time was up; it did not stop by itself, so its executor on worker \(worker) was killed."
         case .lost where reason == .unservable:
-            let why = process?.startFailure ?? "It has no executor of this kind."
+            let why = startError ?? process?.startFailure ?? "It has no executor of this kind."
             return "Worker \(worker) cannot run attempt \(attempt): \(why)"
         case .lost where reason == .workerLost:
             return
@@ -78,6 +79,7 @@ extension ExecutorProcess {
     /// A message that says why this executor does not start.
     var startFailure: String {
         if let failure { return failure }
+        if !fields.isEmpty { return "The executor \(command) ended before the attempt began: \(howItEnded)" }
         let how = killed ?? status.map { "it \($0)" } ?? "it cannot be started"
         let words = lastOutput()
         let output = words.isEmpty ? "" : " Its last output:\n\(words)"

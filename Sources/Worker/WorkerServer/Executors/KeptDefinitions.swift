@@ -49,7 +49,8 @@ struct KeptDefinitions: ~Copyable {
     private var functions: [KeptRecord?] = []
     private var setups: [[KeptRecord]] = []
     /// Sessions whose initializer ended an executor of this kind, with the error text for their attempts.
-    private var broken: [SessionID: (kind: ExecutorKind, words: String)] = [:]
+    private var broken: [SessionID: (kind: ExecutorKind, words: String, pause: Interval, until: Instant)] =
+        [:]
 
     init(executors: Int) { rows = Definitions(executors: executors) }
 
@@ -139,14 +140,20 @@ struct KeptDefinitions: ~Copyable {
     // MARK: Broken sessions
 
     /// Marks a session as broken for one kind of executor, because each further attempt would cost another
-    /// executor.
-    mutating func breakSession(_ session: SessionID, _ kind: ExecutorKind, because words: String) {
-        broken[session] = (kind, words)
+    /// executor. The cause may pass, so the session is tried again, each time after twice the pause.
+    mutating func breakSession(
+        _ session: SessionID, _ kind: ExecutorKind, because words: String, now: Instant
+    ) {
+        guard whyBroken(session, kind, now: now) == nil else { return }
+        let pause = broken[session].map { $0.pause * 2 } ?? Limits.environmentFailureKept
+        broken[session] = (kind, words, pause, now + pause)
     }
 
     /// Why no attempt of this kind can run in a session; nil if it can.
-    func whyBroken(_ session: SessionID, _ kind: ExecutorKind) -> String? {
-        guard !broken.isEmpty, let broken = broken[session], broken.kind == kind else { return nil }
+    func whyBroken(_ session: SessionID, _ kind: ExecutorKind, now: Instant) -> String? {
+        guard !broken.isEmpty, let broken = broken[session], broken.kind == kind, now < broken.until else {
+            return nil
+        }
         return broken.words
     }
 }

@@ -18,7 +18,7 @@ extension WorkerLoop {
                 attempt, .lost, .unservable,
                 "This worker has \(configuration.devices.count) gpus, and was told to use others.")
         }
-        if let words = definitions.whyBroken(attempt.task.session, assignment.kind) {
+        if let words = definitions.whyBroken(attempt.task.session, assignment.kind, now: now) {
             return link.conclude(attempt, .lost, .initializerFailed, words)
         }
         // A Swift executable may be of an earlier release.

@@ -409,7 +409,7 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
     case .demand: _ = try ServiceDemand(decoding: &body)
     case .serviceMessage: _ = try ServiceMessage(decoding: &body)
     case .holding: _ = try HeldWork(decoding: &body)
-    case .memoryReport, .batchReport:
+    case .memoryReport, .batchReport, .suspended:
         _ = try body.uint64("request")
         _ = try body.payload()
     case .backends: _ = try body.backendNames()
@@ -419,7 +419,7 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
         _ = try body.fields(count: count)
     case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .accepted,
         .cancel, .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment,
-        .memory, .recorded, .forgetOptions:
+        .memory, .recorded, .forgetOptions, .suspend:
         break
     }
 }

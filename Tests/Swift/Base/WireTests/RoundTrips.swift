@@ -137,14 +137,14 @@ extension RoundTrip {
         case .demand: try ServiceDemand(decoding: &body).encode(into: &writer)
         case .serviceMessage: try ServiceMessage(decoding: &body).encode(into: &writer)
         case .holding: try HeldWork(decoding: &body).encode(into: &writer)
-        case .memoryReport, .batchReport:
+        case .memoryReport, .batchReport, .suspended:
             writer.uint64(try body.uint64("request"))
             try payload(try body.payload(), frame, &writer)
         case .accepted, .recorded: writer.uint64(try body.uint64("sequence"))
         case .backends: writer.backendNames(try body.backendNames())
         case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .cancel,
             .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment, .memory,
-            .forgetOptions:
+            .forgetOptions, .suspend:
             break
         }
         // The receivers decide whether further bytes are allowed.

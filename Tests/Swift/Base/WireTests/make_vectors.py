@@ -213,6 +213,7 @@ def client_records() -> None:
         "cancel",
         [
             case("before it starts", record("cancel", struct.pack("<Q", 77)), {"sequence": 77}),
+            case("unless begun", record("cancel", struct.pack("<Q", 77), 2), {"sequence": 77}, flags=2),
             case("also running", record("cancel", struct.pack("<Q", 77), 1), {"sequence": 77}, flags=1),
         ],
     )

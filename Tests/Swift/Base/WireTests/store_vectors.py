@@ -146,6 +146,13 @@ def batch_reports() -> list[Json]:
     return [case("no batch", record("batchReport", body), value)]
 
 
+def suspensions() -> list[Json]:
+    """The cases of suspended.json."""
+    value: Json = {"request": 7, "answer": inline("neutral", b"\x92\x91\x92\x03\x07\x90")}
+    body = struct.pack("<Q", value["request"]) + payload(value["answer"])
+    return [case("3 to 9 have not begun", record("suspended", body), value)]
+
+
 def questions_and_reports() -> dict[str, list[Json]]:
     """The cases of what a client asks about stores and batches, and of the answers, by their files."""
     return {
@@ -153,6 +160,8 @@ def questions_and_reports() -> dict[str, list[Json]]:
         "memoryReport": memory_reports(),
         "batches": batch_requests(),
         "batchReport": batch_reports(),
+        "suspend": [case("up to 9", record("suspend", struct.pack("<QQ", 7, 9)), {"request": 7, "last": 9})],
+        "suspended": suspensions(),
     }
 
 

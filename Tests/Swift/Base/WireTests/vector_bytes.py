@@ -25,6 +25,8 @@ RECORDS = {
     "forgetFunction": 2,
     "defineOptions": 3,
     "forgetOptions": 26,
+    "suspend": 27,
+    "suspended": 28,
     "submit": 4,
     "cancel": 5,
     "want": 8,

@@ -29,13 +29,22 @@ final class HostRig {
         _ service: String, _ verb: String, _ name: String, _ arguments: [String: NeutralValue] = [:],
         values: [EncodedValue] = []
     ) throws -> ServiceReply {
+        let reply = try begin(service, verb, name, arguments, values: values)()
+        return try #require(reply)
+    }
+
+    /// Returns a function that has the reply, once there is one.
+    func begin(
+        _ service: String, _ verb: String, _ name: String, _ arguments: [String: NeutralValue] = [:],
+        values: [EncodedValue] = []
+    ) throws -> () -> ServiceReply? {
         request += 1
         let call = ServiceCall(
             request: request, service: service, verb: verb, name: name,
             arguments: .map(arguments.map { NeutralPair(.string($0), $1) }), values: values)
         try host.take(call, from: SessionID(1)) { Caller(SessionID(1), .durableClient) }
         turn()
-        return try #require(replies[request])
+        return { [self, request] in replies[request] }
     }
 
     /// The client is given up and returns. The reply to its last call was lost, so the next has its number.
@@ -88,10 +97,10 @@ final class HostRig {
         while let effect = host.nextEffect() {
             switch effect {
             case .reply(let reply, _): replies[reply.request] = reply
-            case .run(let job, let sequence, _):
+            case .run(let job, let sequence, _, _):
                 asked.append(TaskID(session: job.session, sequence: sequence))
             case .closeJob(let session): closedJobs.append(session)
-            case .cancel(let task): cancelled.insert(task)
+            case .cancel(let task, _): cancelled.insert(task)
             case .release, .warn, .message: break
             }
         }

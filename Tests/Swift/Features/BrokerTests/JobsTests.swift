@@ -25,6 +25,7 @@ extension HostRig {
 
     fileprivate func succeed(bytes: Int = 1) {
         let value = EncodedValue(.raw, [UInt8](repeating: 7, count: bytes))
+        host.attemptStarted(AttemptID(task: unfinished[0], number: 1))
         host.offerOutcome(of: unfinished[0]) { KeptOutcome(.value, attempt: 1, problem: "", record: [value]) }
         endTask()
     }
@@ -57,11 +58,52 @@ extension HostRig {
 
     @Test func aKeyIsTakenUntilTheTaskOfACancelledJobHasEnded() throws {
         try rig.enqueue("a", ["key": .string("k")])
-        #expect(try rig.call("jobs", "cancel", "a").value == .bool(true))
+        let answer = try rig.begin("jobs", "cancel", "a")
         #expect(try rig.enqueue("b", ["key": .string("k")]) == "a" && rig.cancelled == Set(rig.tasks))
+        #expect(answer() == nil)
         rig.succeed()
-        #expect(try rig.status("a") == "cancelled")
+        #expect(try rig.status("a") == "cancelled" && answer()?.value == .bool(false))
         #expect(try rig.enqueue("b", ["key": .string("k")]) == "b")
+    }
+
+    @Test func aJobThatWaitsAgainHasBegunAllTheSame() throws {
+        try rig.enqueue("a")
+        rig.host.attemptStarted(AttemptID(task: rig.tasks[0], number: 1))
+        rig.endTask(.notRun("its worker is gone"))
+        try rig.failOver(after: 0, fromSnapshot: true)
+        #expect(try rig.call("jobs", "cancel", "a").value == .bool(false))
+    }
+
+    @Test(arguments: [false, true]) func aRateGoesOnWhenTheClockIsSetBack(whileDown: Bool) throws {
+        for number in 0..<9 { try rig.enqueue("\(number)", threeASecond) }
+        for _ in 0..<3 { rig.succeed() }
+        if whileDown {
+            try rig.failOver(after: -3_600 * second)
+        } else {
+            rig.host.setTime(rig.host.now - 3_600 * second, at: rig.host.instant)
+        }
+        rig.pass(second - 1, endingTasks: false)
+        #expect(rig.tasks.count == 3)
+        rig.pass(1, endingTasks: false)
+        #expect(rig.tasks.count == 6)
+    }
+
+    @Test func aDelayKeepsItsLengthWhenTheClockIsSetBackAndATimeDoesNotMove() throws {
+        // Only a leader sorts the messages of a queue by their times.
+        try rig.failOver(after: 0)
+        try rig.enqueue("delay", ["delay_us": .int(5 * second)])
+        try rig.enqueue("time", ["at": .int(rig.host.now + 5 * second)])
+        _ = try rig.call(
+            "queues", "put", "q", ["delay_us": .int(5 * second)], values: [EncodedValue(.neutral, [1])])
+        rig.host.setTime(rig.host.now - 3_600 * second, at: rig.host.instant)
+        rig.pass(4 * second)
+        #expect(try rig.status("delay") == "scheduled")
+        rig.pass(2 * second)
+        #expect(try rig.status("delay") == "succeeded" && rig.status("time") == "scheduled")
+        guard case .array(let queues) = try rig.call("queues", "list", "q").value else {
+            throw WireError("no list")
+        }
+        #expect(queues.first?["ready"] == .int(1))
     }
 
     @Test func jobsThatWaitForASlotSaveUpNoTurns() throws {
@@ -127,7 +169,8 @@ extension HostRig {
             case 7 where rig.unfinished.first.map { starts[$0] == nil } == true: rig.endTask(.notRun("none"))
             case 8 where !jobs.isEmpty:
                 let id = jobs[draw(jobs.count)].id
-                if try rig.call("jobs", "cancel", id).value == .bool(true) { cancelled.insert(id) }
+                if try rig.status(id) != "succeeded" { cancelled.insert(id) }
+                _ = try rig.begin("jobs", "cancel", id)
             case 9:
                 let unfinished = Set(rig.unfinished)
                 #expect(Set(try rig.failOver(after: 0, fromSnapshot: draw(2) == 0)) == unfinished)

@@ -153,6 +153,28 @@ import Testing
         await client.close()
     }
 
+    @Test func `A task of a backlog that ends as cancelled has never run`() async throws {
+        let client = try await SharedCluster.client
+        let markers = (0..<1_500).map { _ in Marker() }
+        var tasks: [RemoteTask<NoValue>] = []
+        for marker in markers {
+            tasks.append(try await client.submit(Marker.pythonSleep, 0.001, marker.path, as: NoValue.self))
+        }
+        _ = try await tasks[300].value
+        for task in tasks { task.cancel(running: false) }
+        var hasValue: [Bool] = []
+        for task in tasks { hasValue.append(try await task.outcome.status != .cancelled) }
+        #expect(markers.map(\.isThere) == hasValue)
+    }
+
+    @Test func `The lock of a task that has returned is free at once`() async throws {
+        let (client, name) = (try await SharedCluster.client, UUID().uuidString)
+        for _ in 0..<30 {
+            _ = try await client.submit(.swift("keepLock"), name, as: Int.self).value
+            try await client.lock(name).acquire(timeout: .zero).release().value
+        }
+    }
+
     @Test func `A function knows its task`() async throws {
         let client = try await SharedCluster.client
         let task = try await client.submit(.swift("context"), as: [String].self)

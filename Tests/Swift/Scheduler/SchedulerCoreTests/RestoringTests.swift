@@ -117,7 +117,7 @@ import Testing
         try world.submit(3, idempotent: false)
         try world.submit(4)
         world.turn()
-        world.absorb(.cancelRequested(try world.task(4), alsoRunning: true))
+        world.absorb(.cancelRequested(try world.task(4), .evenIfRunning))
         world.turn()
         #expect(world.assigned == [1: 1, 2: 1, 3: 1, 4: 1])
         #expect(world.delivered == [1])

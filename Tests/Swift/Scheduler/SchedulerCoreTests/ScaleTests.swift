@@ -136,7 +136,7 @@ import Testing
                 else { continue }
                 guard hours == 1 else { continue }
                 world.scheduler.absorb(
-                    .cancelRequested(task, alsoRunning: false), now: .origin, into: &world.actions)
+                    .cancelRequested(task, .unlessBegun), now: .origin, into: &world.actions)
             }
         }
         world.scheduler.decide(now: .origin, into: &world.actions)

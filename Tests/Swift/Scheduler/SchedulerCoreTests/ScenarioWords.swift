@@ -12,7 +12,7 @@ extension ScenarioWorld {
             case .submitted(let task): return "record \(number) submitted \(name(task))"
             case .dispatched(let task): return "record \(number) dispatched \(name(task))"
             case .ended(let task): return "record \(number) ended \(name(task))"
-            case .sessionOpened, .sessionClosed, .cancelled, .released, .restarted: return nil
+            case .sessionOpened, .sessionClosed, .cancelled, .released, .restarted, .mark: return nil
             }
         case .accept(let session, let sequence): return "accept \(name(session)) up to \(sequence)"
         case .supply(let value, let route, _):
@@ -84,6 +84,7 @@ extension ScenarioWorld {
         case .waitsForDependencies(let missing, let first):
             return "waits for \(missing) dependencies, first \(name(first))"
         case .waitsForLostValue(let task): return "waits for the lost value of \(name(task))"
+        case .waitsForClient: return "is suspended"
         case .waitsAtGate: return "waits at a gate"
         case .waitsForRoom(let worker): return "waits because \(name(worker)) had no room"
         case .waitsForItsWorker: return "waits for its worker"

@@ -49,8 +49,10 @@ struct ScenarioWorld: ~Copyable {
             try performAttempt(command)
         case "cancel":
             let task = try handle(command.first())
-            let running = command.has("running")
-            scheduler.absorb(.cancelRequested(task, alsoRunning: running), now: now, into: &actions)
+            let scope: CancelScope =
+                command.has("running")
+                ? .evenIfRunning : command.has("waiting") ? .unlessRunning : .unlessBegun
+            scheduler.absorb(.cancelRequested(task, scope), now: now, into: &actions)
         case "release":
             let range = try command.range(1)
             let event = Event.released(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import time
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -17,6 +19,8 @@ __all__ = ["Setups"]
 _MARK = FORMAT.encode()
 _MARK_END = 48
 """In both codecs, a short first argument lies within this many bytes."""
+RETRY_SECONDS = 10.0
+"""After so long, an initializer that the machine has failed is worth a new process, as a failed build is."""
 
 
 class Setups:
@@ -25,6 +29,7 @@ class Setups:
     def __init__(self, functions: Functions) -> None:
         self._functions = functions
         self.broken: dict[int, Failure] = {}
+        self._retry_at: dict[int, float] = {}
 
     def run(self, session: int, function: int, arguments: Payload) -> None:
         """Run the initializer, now or when the session's code is there. A failure is stored, not raised."""
@@ -53,7 +58,16 @@ class Setups:
 
     def _fail(self, session: int, error: BaseException) -> None:
         self.broken.setdefault(session, describe(error))
+        if any(
+            isinstance(one, (OSError, MemoryError)) for one in (error, error.__cause__, error.__context__)
+        ):
+            self._retry_at.setdefault(session, time.monotonic() + RETRY_SECONDS)
+
+    def may_work_now(self, session: int) -> bool:
+        """Whether the failure was one that may have passed by now, such as a full disk."""
+        return time.monotonic() >= self._retry_at.get(session, math.inf)
 
     def forget_session(self, session: int) -> None:
         """Drop the state of a session."""
         self.broken.pop(session, None)
+        self._retry_at.pop(session, None)

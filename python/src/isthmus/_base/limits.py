@@ -236,8 +236,15 @@ STREAM_LOOK_SECONDS: Final = 0.25
 #: A task that waits longer than this for a confirmation lends its slot: the queue is probably full.
 CONFIRM_SECONDS: Final = 0.05
 #: After its timeout, a call waits so long for the scheduler to say whether it has succeeded after all.
+#: `cancel` waits as long, which outlasts a failover.
 CANCEL_SECONDS: Final = 5.0
 CANCEL_UNCONNECTED_SECONDS: Final = 0.5
+#: Once so many calls of `cancel` in a row have waited so long for answers, the client suspends its tasks.
+#: Fewer are not worth delaying the other tasks.
+CANCEL_SERIES_MIN: Final = 3
+CANCEL_SERIES_SECONDS: Final = 0.02
+#: The tasks are resumed so long after the last `cancel`. It outlasts a usual run of the garbage collector.
+SUSPENSION_IDLE_SECONDS: Final = 0.1
 #: A closing client waits for its puts and acks until none has been confirmed for this long. One that waits
 #: for room without a limit says so after this time.
 CLOSE_CALLS_SECONDS: Final = 10.0

@@ -75,7 +75,8 @@ class Connection:
             engine = submitter.engine
             engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
             engine.link.quote_log = cluster.quoted_log
-            engine.when_closed(cluster.stop)
+            # Whoever has stopped a task expects its own tasks to end too.
+            engine.when_closed(lambda: cluster.stop(warns=not engine.link.has_given_up))
             engine.shares_files = cluster.shares_files
         self._start(submitter, shipment)
 
@@ -116,7 +117,8 @@ class Connection:
         engine = self.submitter.engine
         for feed in list(engine.feeds):
             feed.give_up()
-        engine.cancelling.cancel_all(engine.hosts.without(list(engine.table)), running)
+        cancel = engine.cancelling.cancel_all if running else engine.cancelling.cancel_unbegun
+        cancel(engine.hosts.without(list(engine.table)))
 
     def _new_session(self, shipment: Shipment) -> Submitter:
         """A session that is not connected yet."""
@@ -143,6 +145,7 @@ class Connection:
         shipment.begin(engine)
         engine.ledger.ships_code = shipment.has_code
         if given.initializer is not None:
+            engine.link.has_initializer = True
             with Tie(engine, TaskOptions(), "an initializer runs everywhere").pickling(warns=False):
                 submitter.set_up(given.initializer, given.initargs)
         if shipment.env:

@@ -11,6 +11,7 @@ import ctypes
 import fcntl
 import functools
 import json
+import logging
 import os
 import re
 import select
@@ -36,6 +37,7 @@ from .hosted import repeat_warnings
 _LOG_TAIL_BYTES: Final = 4_000
 #: Matches a line of the log with level "error".
 _ERROR: Final = re.compile(r"^\S+ error ", re.MULTILINE)
+_DROPPED: Final = "tasks are dropped with the process of the task that submitted them"
 #: The number of the system call, which is the same on x86-64 and on Arm.
 _PIDFD_OPEN: Final = 434
 
@@ -280,8 +282,8 @@ class Cluster:
         self.process.wait()
         return f"the embedded cluster {self._exit_description()}{self.quoted_log()}"
 
-    def stop(self) -> None:
-        """End the child and remove its folder. May be called again."""
+    def stop(self, *, warns: bool = False) -> None:
+        """End the child and remove its folder. May be called again. `warns` logs if tasks were dropped."""
         self._stopped.set()
         process = self.process
         if process.stdin is not None:
@@ -296,6 +298,11 @@ class Cluster:
         if self.descriptor >= 0:
             os.close(self.descriptor)
             self.descriptor = -1
+        if warns and _DROPPED in self._log_tail():
+            logging.getLogger("isthmus").warning(
+                "the embedded cluster has dropped unfinished tasks that other tasks had submitted; to let "
+                "them finish, wait for their futures in the task that submits them"
+            )
         shutil.rmtree(self.directory, ignore_errors=True)
         _running_clusters.discard(self)
 

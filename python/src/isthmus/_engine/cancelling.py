@@ -6,15 +6,20 @@ stops looking at a batch does not mean to end it.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
+from .._base import limits
 from .._base.interrupts import is_interactive
 from .._ledger import Callbacks
 from .._link.link import Link
+from .._protocol import wire
 from ..future import Future, run_callbacks
 from .hosts import Hosts
+from .lead import Lead
+from .unbegun import UnbegunTasks
 
 
 class Cancelling:
@@ -23,6 +28,7 @@ class Cancelling:
     def __init__(
         self,
         link: Link,
+        lead: Lead,
         hosts: Hosts,
         push: Callable[[], None],
         wake: Callable[[], None],
@@ -30,6 +36,8 @@ class Cancelling:
     ) -> None:
         self._link, self._ledger, self._table, self._hosts = link, link.ledger, link.ledger.table, hosts
         self._push, self._wake, self._later = push, wake, later
+        self._unbegun = UnbegunTasks(link, lead, push)
+        self._wakes_at = 0.0
         #: The tasks that a script was waiting for when it was interrupted.
         self._interrupted: set[int] = set()
 
@@ -75,17 +83,34 @@ class Cancelling:
         """See `Future.cancel`."""
         if future.done() or (future.running() and not running):
             return future.cancelled()
-        if self._is_inside_update():
+        if self._is_inside_update() or (not running and self._ledger.link_lock._is_owned()):
             self._later(partial(self.cancel, future, running))
             return False
         with self._ledger.link_lock:
-            if future.running() and not running:
-                return False
             if future.sequence not in self._table:
                 return future.cancelled()
-            callbacks = self._link.give_up(future, running)
-        self._announce([(callbacks, future)])
-        return True
+            is_certain = running or self._unbegun.known(future)
+            callbacks = self._link.give_up(future, True) if is_certain else []
+        if running:
+            self._announce([(callbacks, future)])
+        elif is_certain:
+            # A suspended task cannot start, so its request may share a frame with the next ones. The last
+            # requests are sent when the suspension ends, which also wakes whoever drives the link.
+            if time.monotonic() >= self._wakes_at:
+                self._wakes_at = time.monotonic() + limits.CANCEL_SERIES_SECONDS
+                self._wake()
+            run_callbacks(callbacks, future)
+        elif is_certain is None:
+            self._unbegun.cancel(future)
+        return future.cancelled()
+
+    def cancel_unbegun(self, sequences: Iterable[int]) -> None:
+        """Cancel those of these tasks that have not begun, and wait until it is known which ones."""
+        if self._ledger.is_changing_here() or self._ledger.link_lock._is_owned():
+            self._later(partial(self.cancel_unbegun, sequences))
+            return
+        futures = [one for one in map(self._table.get, sequences) if one is not None and not one.running()]
+        self._unbegun.ask(futures, wire.UNLESS_RUNNING)
 
     def _announce(self, cancelled: list[tuple[Callbacks, Future[Any]]]) -> None:
         """Send the requests to cancel these futures, and notify those who wait for them."""
@@ -99,7 +124,11 @@ class Cancelling:
             self._wake()
 
     def cancel_all(self, sequences: Iterable[int], running: bool = True) -> None:
-        """Cancel unfinished tasks among these; if `running` is false, only those that are not running."""
+        """Cancel the futures of unfinished tasks among these, without waiting.
+
+        If `running` is false, a task that has begun goes on although its future may be cancelled. That only
+        suits futures that no user sees.
+        """
         if self._is_inside_update():
             self._later(partial(self.cancel_all, sequences, running))
             return

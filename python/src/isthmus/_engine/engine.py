@@ -65,7 +65,6 @@ class Engine:
         self.outbox = self.link.outbox
         self.table = self.ledger.table
         self.hosts = Hosts(self.link)
-        self.cancelling = Cancelling(self.link, self.hosts, self.push, self._wake_all, self.later)
         self.link.receiver.transfers.wake = self._wake_all
         #: Maps whose iterables have not been read completely.
         self.feeds: set[Feed] = set()
@@ -86,9 +85,9 @@ class Engine:
         self._say_why: Callable[[], str] | None = None
         self._callbacks: deque[Callable[[], object]] = deque()
         self.lead = Lead(self.link, self._leader_stopped, self._cluster_gone)
+        self.cancelling = Cancelling(self.link, self.lead, self.hosts, self.push, self._wake_all, self.later)
         self._closed = self.lead.closed
-        self._thread_sleeps = False
-        self._napping = False
+        self._thread_sleeps = self._napping = False
         self._waker = Waker()
         self._thread: threading.Thread | None = threading.Thread(
             target=self._run, name="isthmus", daemon=True

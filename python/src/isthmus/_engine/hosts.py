@@ -46,6 +46,6 @@ class Hosts:
             self._give_up_at = time.monotonic() + ENDING_SECONDS_MAX
             with self._link.outbox.lock:
                 for sequence in self._table.copy():
-                    self._link.outbox.add(wire.cancel(sequence, running=True))
+                    self._link.outbox.add(wire.cancel(sequence, wire.EVEN_IF_RUNNING))
         elif time.monotonic() >= self._give_up_at:
             give_up(self._sequences)

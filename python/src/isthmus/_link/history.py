@@ -93,8 +93,8 @@ class History:
 
     def _keep_cancellation(self, record: bytes) -> None:
         (sequence,) = _unpack_sequence(record)
-        # Of two records for one task, the larger one also stops it if it is running.
-        self._cancellations[sequence] = max(record, self._cancellations.get(sequence, b""))
+        earlier = self._cancellations.get(sequence, record)
+        self._cancellations[sequence] = max(record, earlier, key=lambda one: wire.CANCEL_SCOPES.index(one[1]))
         if len(self._cancellations) > self._cancellations_max:
             self._cancellations = self._open_cancellations()
             self._cancellations_max = limits.CANCELLATIONS_KEPT_MIN + 2 * len(self._cancellations)
@@ -123,7 +123,7 @@ class History:
                     (sequence,) = _unpack_sequence(record)
                     if sequence > last:
                         last = sequence
-                        records.append((wire.skip(last), ()) if last in self.refused else found)
+                        records.append((wire.skip(last), ()) if last in self.refused else _repeated(found))
                 elif kind in _DEFINITIONS and (key := (kind, _unpack_number(record)[0])) not in defined:
                     defined.add(key)
                     records.append(found)
@@ -136,6 +136,13 @@ class History:
                     self._keep_cancellation(record)
         records += [(record, ()) for record in (*requests, *self._open_cancellations().values(), *cleanups)]
         return list(_framed(records))
+
+
+def _repeated(found: _Record) -> _Record:
+    record, attachments = found
+    if record[0] != wire.SUBMIT:
+        return found
+    return bytes((wire.SUBMIT, record[1] | wire.IS_REPEATED)) + record[2:], attachments
 
 
 def _records(frame: Frame, without: int = 0) -> Iterator[tuple[int, _Record]]:

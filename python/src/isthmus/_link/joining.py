@@ -135,6 +135,7 @@ class Joining:
             *{*ledger.engines, *ledger.backends.values(), *str(fields.get("engines", "")).split()}
         ]
         self._outbox.forgets_options = "forgets_options" in fields
+        self._outbox.suspends = fields.get("suspends") is True
         self._outage.expect_return(number(fields, "outage_ms", 0) / 1_000)
         if "durability" in fields and not self.welcomed:
             self.durability = str(fields["durability"])

@@ -30,6 +30,7 @@ from .joining import Joining
 from .outage import Outage
 from .outbox import Frame, Outbox
 from .receiving import Receiver
+from .suspension import Suspension
 from .transfers import Transfers
 from .unfetched import UnfetchedValues
 
@@ -60,10 +61,17 @@ class Link:
         self.pushed_at = 0.0
         #: Returns the end of the scheduler's log, if it belongs to an embedded cluster.
         self.quote_log: Callable[[], str] = str
+        #: Whether a future was cancelled without waiting for its task.
+        self.has_given_up = False
+        #: Whether the user has given one. As in a process pool, its failure ends the client.
+        self.has_initializer = False
         #: Values that stay in the cluster until they are requested.
         self.unfetched = UnfetchedValues(ledger, outbox)
         fallbacks = Fallbacks(ledger, outage.later, lambda: self.quote_log())
-        self.receiver = Receiver(ledger, self.unfetched, fallbacks, Transfers(ledger, search))
+        self.suspension = Suspension(ledger, outbox)
+        self.receiver = Receiver(
+            ledger, self.unfetched, fallbacks, Transfers(ledger, search), self.suspension
+        )
         self.ending = Ending(search, ledger, outbox, self.unfetched, self.receiver.transfers)
         self.joining = Joining(hello, search, ledger, outbox, outage, self.ending)
         self.receiver.when_refused = self.joining.task_refused
@@ -122,7 +130,7 @@ class Link:
 
         The outcomes show which ones these were.
         """
-        records = [wire.cancel(sequence, running=False) for sequence in list(self.ledger.table)]
+        records = [wire.cancel(sequence, wire.UNLESS_RUNNING) for sequence in list(self.ledger.table)]
         with self.outbox.lock:
             for record in records:
                 self.outbox.add(record)
@@ -131,8 +139,11 @@ class Link:
         """Cancel a task in the table, here and at the scheduler. Returns the callbacks to call."""
         # Queue the request first. After an interrupt, the task is then cancelled by the scheduler or not at
         # all.
+        self.has_given_up = True
         with self.outbox.lock:
-            self.outbox.add(wire.cancel(future.sequence, running))
+            self.outbox.add(
+                wire.cancel(future.sequence, wire.EVEN_IF_RUNNING if running else wire.UNLESS_RUNNING)
+            )
         return self.ledger.give_up(future)
 
     def can_push(self) -> bool:
@@ -172,6 +183,7 @@ class Link:
             joining.history.trim()
         if ledger.released and ledger.release_is_due():
             self._release()
+        self.suspension.tend()
         if self.outbox:
             self._push()
         if self.answers or self.receiver.transfers.runs:
@@ -194,6 +206,8 @@ class Link:
 
     def _sleep_limit(self) -> float:
         longest = limits.RELEASE_SECONDS_MAX if self.ledger.released else 1.0
+        if self.suspension.request:
+            longest = min(longest, self.suspension.seconds_left())
         if self.search.is_eager:
             longest = min(longest, self.search.sleep_limit(self.session))
         return max(0.0, min((self.session.wake_up - _monotonic_ns()) / 1e9, longest))
@@ -357,8 +371,9 @@ class Link:
     def _initializer_failed(self, raw: RawOutcome) -> None:
         """The client's initializer failed in an executor, so its tasks cannot run there."""
         head, _ = wire.decode_outcome_head(raw.body, 0)
-        # Packages are a matter of single workers, and other tasks may be allowed on other ones.
-        if not (words := initializer_words(head.detail)).startswith("the packages"):
+        # Packages and shipped files are a matter of single workers, and these may be repaired.
+        words = initializer_words(head.detail)
+        if self.has_initializer and not words.startswith("the packages"):
             self.ending.fail(InitializerFailed(words))
 
     def _act(self) -> None:

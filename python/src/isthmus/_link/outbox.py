@@ -64,6 +64,8 @@ class Outbox:
         self._options = 0
         #: Whether the scheduler knows the record `forget options`.
         self.forgets_options = False
+        #: Whether it knows the record `suspend`.
+        self.suspends = False
         #: Only the clients of an embedded cluster have one.
         self.folder: FolderWatch | None = None
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 from .._ledger import (
     RAW,
     UNFETCHED,
+    Callbacks,
     Ended,
     Ledger,
     Received,
@@ -27,6 +28,7 @@ from .._protocol import wire
 from .fallbacks import Fallbacks
 from .lost_values import allow_tries
 from .output import Forwarder
+from .suspension import Suspension
 from .transfers import Transfers
 from .unfetched import UnfetchedValues
 
@@ -53,12 +55,20 @@ class Receiver:
     """Processes the records of data frames. The caller holds the lock of the link."""
 
     def __init__(
-        self, ledger: Ledger, unfetched: UnfetchedValues, fallbacks: Fallbacks, transfers: Transfers
+        self,
+        ledger: Ledger,
+        unfetched: UnfetchedValues,
+        fallbacks: Fallbacks,
+        transfers: Transfers,
+        suspension: Suspension,
     ) -> None:
         self._ledger = ledger
         self._unfetched = unfetched
         self._fallbacks = fallbacks
         self.transfers = transfers
+        self._suspension = suspension
+        #: For the tasks that a thread is cancelling, the callbacks that this thread has to run.
+        self.caught: dict[int, Callbacks] = {}
         #: The function of the next task that is to run here.
         self._definition: Received | None = None
         #: Prints the output of tasks, if this was requested.
@@ -81,7 +91,9 @@ class Receiver:
                 unfetched.fetch(future)
             for ended in found.ended:
                 callbacks = settle(*ended)
-                if callbacks:
+                if callbacks and ended[4] == CANCELLED_AND_NOTIFIED and ended[0].sequence in self.caught:
+                    self.caught[ended[0].sequence] += callbacks
+                elif callbacks:
                     ledger.call_back(ended[0], callbacks)
                 if ledger.has_unfetched and ended[3] != UNFETCHED:
                     unfetched.arrived(ended[0].sequence)
@@ -147,6 +159,8 @@ class Receiver:
         elif record.type == wire.STARTED:
             for _, sequence, _ in wire.decode_attempts(frame, record):
                 ledger.started(sequence)
+        elif record.type == wire.SUSPENDED:
+            self._suspension.take(*wire.decode_report(frame, record, attachments))
         elif record.type == wire.BACKENDS:
             ledger.backends = wire.decode_backends(frame, record)
         elif record.type in (wire.MEMORY_REPORT, wire.BATCH_REPORT):

@@ -246,8 +246,8 @@ class Feed:
     def _cancel(self, running: bool = False) -> None:
         pending, self._pending = self._pending, deque()
         self._running.clear()
-        for chunk in pending:
-            chunk.future.cancel(running=running)
+        if unfinished := [chunk.future.sequence for chunk in pending if not chunk.future.done()]:
+            self._engine.cancelling.cancel_all(unfinished, running)
 
     def drop(self) -> None:
         """The iterator no longer exists. If it was never used, the remaining calls are still made."""

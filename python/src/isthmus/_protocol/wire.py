@@ -33,11 +33,11 @@ ROLE_WORKER: Final = 2
 DEFINE_FUNCTION, FORGET_FUNCTION, DEFINE_OPTIONS, SUBMIT, CANCEL, RELEASE, SETUP, WANT, BLOCKED = range(1, 10)
 EXPECT, SKIP, MEMORY, TRANSFER, BATCHES, CALL, DEMAND = range(10, 17)
 ACCEPTED, OUTCOME, STARTED, BACKENDS, RUN_INSIDE, MEMORY_REPORT, BATCH_REPORT = 17, 18, *range(20, 25)
-REPLY, FORGET_OPTIONS = 25, 26
+REPLY, FORGET_OPTIONS, SUSPEND, SUSPENDED = range(25, 29)
 FINISHED, WORKER_STARTED, RETURNED, REPORT = range(33, 37)
 FUNCTION, ASSIGN, RETRACT, STOP, WORKER_SETUP, FORGET_SESSION, FORGET_WORKER_FUNCTION, DRAIN = range(49, 57)
 VALUE, FORGET_VALUES, FREE_SLOT, RECORDED = 57, 58, 59, 62
-_KNOWN_RECORDS: Final = frozenset((*range(1, 19), *range(20, 27), *range(33, 38), *range(49, 70)))
+_KNOWN_RECORDS: Final = frozenset((*range(1, 19), *range(20, 29), *range(33, 38), *range(49, 70)))
 #: The verbs of a `batches` record.
 LIST_BATCHES, DESCRIBE_BATCH, FORGET_BATCH = 1, 2, 3
 
@@ -47,6 +47,11 @@ FORM_NOTHING, FORM_INLINE, FORM_ATTACHED, FORM_REFERENCE, FORM_STORED = range(5)
 #: Flags of a submission: a task has submitted it; its payload is its value and not its arguments; its
 #: payload only has the sizes of what the scheduler is to read in chunks; it names a task of a batch.
 HAS_PARENT, IS_VALUE, IS_UPLOADED, IS_ATTACHED = 1, 2, 4, 8
+#: Flag of a submission that an earlier scheduler got too, and may have started without storing it.
+IS_REPEATED: Final = 16
+#: The flags of `cancel`, from the one that ends the fewest tasks to the one that ends all.
+CANCEL_SCOPES: Final = (2, 0, 1)
+UNLESS_BEGUN, UNLESS_RUNNING, EVEN_IF_RUNNING = CANCEL_SCOPES
 #: Flag of `drain`: it is no request, but answers the worker's report that it drains.
 CONFIRMS_DRAIN: Final = 1
 #: Flag of an outcome whose value was left out. The client receives it on request.
@@ -304,9 +309,14 @@ def submit(
     return record(SUBMIT, b"".join(body), flags if parent is None else flags | HAS_PARENT, attachments)
 
 
-def cancel(sequence: int, running: bool) -> bytes:
-    """Cancel a task; with `running`, even if it has started."""
-    return record(CANCEL, _U64.pack(sequence), flags=1 if running else 0)
+def cancel(sequence: int, scope: int) -> bytes:
+    """Cancel a task. The scope is one of `CANCEL_SCOPES`."""
+    return record(CANCEL, _U64.pack(sequence), flags=scope)
+
+
+def suspend(request: int, last: int) -> bytes:
+    """Let no task up to `last` be placed. 0 resumes them."""
+    return record(SUSPEND, _U64_PAIR.pack(request, last))
 
 
 def release(sequences: Iterable[int]) -> bytes:

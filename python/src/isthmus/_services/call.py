@@ -60,6 +60,8 @@ class Scope:
         self.has_ended = False
         #: Its puts that have failed. The task fails too, unless it has looked at them.
         self.failed: list[Call[Any]] = []
+        #: Releases each lock that it holds, by the token.
+        self.locks: dict[int, Callable[[], Call[None]]] = {}
 
 
 class _Unseen:

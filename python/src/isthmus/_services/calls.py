@@ -254,6 +254,9 @@ class Calls:
             # A thread of an earlier task has made these calls after its end.
             how = "stopped"
         try:
+            # The next task of this process may ask for them before the scheduler has the outcome.
+            while scope.locks and how != "stopped":
+                self.add(scope.locks.popitem()[1]())
             for call in self._open.copy().values():
                 if call.scope is scope and not call.what:
                     self.give_up(call)

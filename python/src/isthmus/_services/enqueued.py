@@ -91,13 +91,16 @@ class Job(Handle, Generic[T]):
         """Like `status`, without blocking the event loop."""
         return _status(await run_async(self._about("status")))
 
-    def cancel(self) -> bool:
-        """Stop it, also if it runs. Returns false if it had succeeded or failed."""
-        return bool(run(self._about("cancel")))
+    def cancel(self, *, running: bool = True) -> bool:
+        """Cancel it. True means that its function has not been called and never will be.
 
-    async def cancel_async(self) -> bool:
+        A job that has begun is stopped, unless `running` is false.
+        """
+        return bool(run(self._about("cancel", running=None if running else False)))
+
+    async def cancel_async(self, *, running: bool = True) -> bool:
         """Like `cancel`, without blocking the event loop."""
-        return bool(await run_async(self._about("cancel")))
+        return bool(await run_async(self._about("cancel", running=None if running else False)))
 
     def result(self, timeout: float | timedelta | None = None) -> T:
         """Wait for its end, and return its value or raise its exception, as a future does.
@@ -111,8 +114,8 @@ class Job(Handle, Generic[T]):
         """Like `result`, without blocking the event loop. If this is cancelled, the job goes on."""
         return await run_async(self._result(timeout))
 
-    def _about(self, verb: str) -> Steps[Any]:
-        return self._found((yield from request(self._calls(), verb, self.id)))
+    def _about(self, verb: str, **arguments: Any) -> Steps[Any]:
+        return self._found((yield from request(self._calls(), verb, self.id, **arguments)))
 
     def _found(self, reply: Any) -> Any:
         if reply is None:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import threading
 from datetime import timedelta
+from functools import partial
 from typing import Any, Final
 
 from .._owner import Owner
 from ..errors import NotHeld
-from .call import Call
+from .call import Call, Scope
 from .calls import Calls
 from .handle import Handle, check_integer, packed, usual_body
 from .steps import Steps, ask, checked_timeout, run, run_async
@@ -34,18 +35,24 @@ class _Acquisition(Call[int]):
         if self.error is None:
             release = _release(self._calls, self._name, self.result())
             release.scope = self.scope
+            if self.scope is not None:
+                self.scope.locks.pop(self.result(), None)
             self._calls.add(release)
 
 
 class Held:
     """A lock, or a place of a semaphore, held until `release` or the end of its client, task or actor."""
 
-    def __init__(self, client: Owner, calls: Calls, name: str, token: int) -> None:
+    def __init__(
+        self, client: Owner, calls: Calls, name: str, token: int, scope: Scope | None = None
+    ) -> None:
         # Keep a reference to the client, since it is in use.
         self._client = client
         self._calls = calls
         self._name = name
         self._is_released = False
+        self._held = {} if scope is None else scope.locks
+        self._held[token] = partial(_release, calls, name, token)
         #: The fencing token, which is larger for each later holder. A resource that refuses tokens below the
         #: largest one it has seen is safe from a holder that has lost the lock without knowing it.
         self.token: int = token
@@ -74,6 +81,7 @@ class Held:
             raise
         finally:
             self._is_released = True
+            self._held.pop(self.token, None)
         return call
 
     def __repr__(self) -> str:
@@ -123,7 +131,7 @@ class Lock(Handle):
         call = self._own(calls, _Acquisition(calls, self.name), "acquire", self._arguments)
         try:
             if (yield from ask(calls, call, timeout, lends=self._lends)):
-                held = Held(self._owner(), calls, self.name, call.result())
+                held = Held(self._owner(), calls, self.name, call.result(), call.scope)
                 # No calls from here to the block of the `with`; see `interrupts`.
                 if block is not None:
                     self._entered += ((block, held),)

@@ -76,7 +76,7 @@ class Reader(Stream):
         engine = self.calls.engine
         if not self.task.done():
             with engine.outbox.lock:
-                engine.outbox.add(wire.cancel(self.task.sequence, running=True))
+                engine.outbox.add(wire.cancel(self.task.sequence, wire.EVEN_IF_RUNNING))
         self._end_call()
 
     def _task_ended(self, _: object) -> None:

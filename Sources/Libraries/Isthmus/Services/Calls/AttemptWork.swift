@@ -51,6 +51,10 @@ enum AttemptWork {
         endings.withLock { $0[attempt, default: [:]][key] = action }
     }
 
+    static func forgetEnding(of attempt: AttemptID, key: String) {
+        endings.withLock { $0[attempt]?[key] = nil }
+    }
+
     /// Runs the function of the current task, and then waits for what it has sent.
     static func confirming<Value>(_ body: () async throws -> Value) async throws -> Value {
         guard let attempt = TaskContext.current?.attemptID else { return try await body() }

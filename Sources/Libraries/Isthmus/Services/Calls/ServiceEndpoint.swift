@@ -39,6 +39,9 @@ struct ServiceEndpoint: Sendable {
     private var context: TaskContext? { boundContext ?? TaskContext.current }
     private var caller: AttemptID? { context?.attemptID }
 
+    /// The attempt with whose end all that it acquires is free. An actor keeps that beyond its calls.
+    var owningTask: AttemptID? { isOfTasks && context?.actor == nil ? caller : nil }
+
     /// Sends a call and returns its number.
     ///
     /// - Parameter credit: for a stream, the items that it may send at first.

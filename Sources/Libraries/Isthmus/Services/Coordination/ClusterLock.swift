@@ -1,3 +1,4 @@
+import TaskModel
 import Wire
 
 extension Client {
@@ -36,7 +37,14 @@ public struct ClusterLock: Sendable {
         guard let reply else {
             throw ServiceError(.timedOut, "the lock \"\(name)\" was not free within \(timeout ?? .zero)")
         }
-        return HeldLock(token: try reply.decoded(), lock: self)
+        let held = HeldLock(token: try reply.decoded(), lock: self, owner: endpoint.owningTask)
+        if let owner = held.owner {
+            // The next task of this process may ask for it before the scheduler has the outcome.
+            AttemptWork.whenEnded(owner, key: "lock \(held.token)") {
+                endpoint.change("release", ["token": NeutralValue(held.token)]).ignoreFailure()
+            }
+        }
+        return held
     }
 
     /// Holds the lock while `body` runs.
@@ -69,10 +77,13 @@ public struct HeldLock: Sendable {
     /// noticing, so what the lock protects should refuse a token that is smaller than one it has seen.
     public let token: Int
     fileprivate let lock: ClusterLock
+    fileprivate let owner: AttemptID?
 
     /// Releases the lock. The confirmation fails with the code `lost` if it was not held any more.
     @discardableResult
     public func release() -> ServiceConfirmation<Void> {
-        ServiceConfirmation(lock.endpoint.change("release", ["token": NeutralValue(token)]), lock.lease)
+        if let owner { AttemptWork.forgetEnding(of: owner, key: "lock \(token)") }
+        return ServiceConfirmation(
+            lock.endpoint.change("release", ["token": NeutralValue(token)]), lock.lease)
     }
 }

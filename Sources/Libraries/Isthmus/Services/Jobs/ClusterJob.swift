@@ -120,9 +120,15 @@ public struct ClusterJob: Sendable {
     /// Its state and progress.
     public func status() async throws -> JobStatus { try await found(endpoint.call("status")).decoded() }
 
-    /// Stops it, also if it runs. Returns false if it had succeeded or failed.
+    /// Stops it, also if it runs. Returns true only if its function has not been called and never will be.
     @discardableResult
     public func cancel() async throws -> Bool { try await found(endpoint.call("cancel")).decoded() }
+
+    /// Like ``cancel()``. If `running` is false, a job that has begun goes on.
+    @discardableResult
+    public func cancel(running: Bool) async throws -> Bool {
+        try await found(endpoint.call("cancel", running ? [:] : ["running": .bool(false)])).decoded()
+    }
 
     /// Suspends until it has ended, and returns its value. The job goes on if the caller stops waiting.
     ///
