@@ -97,6 +97,8 @@ final class DurableClient: FailoverPeer {
                 link.write(.cancel, flags: flags) { $0.uint64(task.id.sequence) }
             }
         }
+        // The new leader may not know yet what the workers have begun.
+        for task in held where isBack && task.told == nil && world.isOdd() { cancel(task, .unlessBegun) }
         if suspension.request > 0 { suspend(upTo: 0) }
         for task in tasks where task.isReleased { release(task) }
         for number in functionsSent.sorted() where number != function {
@@ -170,6 +172,7 @@ final class DurableClient: FailoverPeer {
         case _: for _ in 0..<size { submit(world.random.happens(500) ? [start] : []) }
         }
         if world.random.happens(400) { for task in tasks[first...].dropLast() { release(task) } }
+        maySuspend()
     }
 
     @discardableResult private func submit(_ inputs: [FailoverTask], original: FailoverTask? = nil)
@@ -239,7 +242,7 @@ final class DurableClient: FailoverPeer {
         case 4: if world.isOdd() { forgetBatch(world.random.element(of: Self.batchNames)) }
         case 5: if world.random.happens(batch == nil ? 200 : 700) { leave() }
         case 6, 7: if !held.isEmpty, world.setting.oddness > 0 { cancel(world.random.element(of: held)) }
-        case 13: if batch == nil, job == nil, suspension.isOver, world.isOdd() { suspend(upTo: tasks.count) }
+        case 13: maySuspend()
         case 8:
             world.count(.definedAhead)
             define(function: function, options: UInt32(world.random.below(8)))
@@ -264,6 +267,10 @@ final class DurableClient: FailoverPeer {
             if scope == .evenIfRunning { affected.mayBeStopped = true }
         }
         link.write(.cancel, flags: scope.flags) { $0.uint64(task.id.sequence) }
+    }
+
+    private func maySuspend() {
+        if batch == nil, job == nil, suspension.isOver, world.isOdd() { suspend(upTo: tasks.count) }
     }
 
     private func suspend(upTo last: Int) {
