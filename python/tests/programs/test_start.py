@@ -74,13 +74,15 @@ def test_a_child_that_is_forked_while_another_thread_imports_the_engine_can_star
             with Client(slots=1) as client:
                 print(client.submit(abs, -1).result(40), flush=True)
         os.register_at_fork(before=is_forking.set)
-        threading.Thread(target=work).start()
+        thread = threading.Thread(target=work)
+        thread.start()
         is_importing.wait(40)
         if os.fork() == 0:
             signal.alarm(40)
             work()
             os._exit(0)
         os.wait()
+        thread.join()
     """
     assert printed(script, HOOK) == ["1", "1"]
 
