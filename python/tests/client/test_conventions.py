@@ -35,7 +35,7 @@ WITHOUT_FORM = {
 SIGNALS = """
     ArgumentsError BadLine BadValue CutInQuotes FileNotShared FunctionError LimitError Misfit NotKept
     NotSerializableError OutcomeError RestoreError StaleNumber TaskCancelled TooLargeError UnknownValueError
-    Unwanted Unwatchable WireError Ambiguous TooMuch UnknownCode HostingError PackagesError"""
+    Unwanted Unwatchable WireError Ambiguous TooMuch UnknownCode HostingError PackagesError VersionNeeded"""
 DURATION = re.compile(
     r"(^|_)(timeout|deadline|grace|backoff|delay|lease|ttl|staleness|interval|every|keep)(_|$)|^per$"
 )
