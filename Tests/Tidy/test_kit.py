@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import os
 import re
+import signal
 import subprocess
 import sys
+import weakref
 from pathlib import Path
 
 import pytest
-from kit.cluster import IMPORT_PATH, temporary_cluster
+from kit.cluster import IMPORT_PATH, eventually, temporary_cluster
+from kit.ctrl_c import interruptible
 from kit.ports import PORTS_PER_PROCESS, free_port
 
 TESTS = """
@@ -64,3 +67,10 @@ def test_a_process_is_not_taken_for_an_earlier_one_of_its_name() -> None:
         cluster.kill("scheduler")
         with pytest.raises(AssertionError, match=r"(?s)before it was ready:.*--no-such-option"):
             cluster.scheduler("--no-such-option")
+
+
+@pytest.mark.timeout(60)
+def test_an_interrupt_that_python_drops_is_repeated() -> None:
+    with interruptible(), pytest.raises(KeyboardInterrupt):  # noqa: PT012
+        weakref.finalize(set(), signal.raise_signal, signal.SIGINT)
+        eventually(lambda: False, "the interrupt comes again")

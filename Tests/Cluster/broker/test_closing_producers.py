@@ -10,6 +10,7 @@ import sys
 import uuid
 
 import pytest
+from kit import ctrl_c
 from kit.redis_server import RedisServer
 
 import isthmus
@@ -17,13 +18,13 @@ import isthmus
 SECONDS = 60
 #: Longer than any test, so that one which waits for this bound fails.
 LONG = 600
-PRELUDE = """
+PRELUDE = f"""
 import signal, sys, isthmus
 from isthmus._base import limits
-signal.signal(signal.SIGINT, signal.default_int_handler)
+{ctrl_c.PREAMBLE}
 address, broker, name, bound = sys.argv[1:]
 limits.CLOSE_CALLS_SECONDS = limits.REDIS_CLOSE_SECONDS = float(bound)
-client, broker = isthmus.Client(address or None, **({} if address else {"slots": 1})), broker or None
+client, broker = isthmus.Client(address or None, **(dict() if address else dict(slots=1))), broker or None
 def fill():
     queue = client.queue(name, broker=broker, max_messages=2)
     return [queue.put(number) for number in range(5)]

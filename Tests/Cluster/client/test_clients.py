@@ -12,6 +12,7 @@ from pathlib import Path
 
 import cluster_tasks as tasks
 import pytest
+from kit import ctrl_c
 from kit.cluster import Cluster, eventually
 
 import isthmus
@@ -57,7 +58,7 @@ def test_ctrl_c_ends_a_client_immediately(
     never = str(tmp_path / "never")
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(path for path in sys.path if path)}
     with subprocess.Popen(
-        [sys.executable, "-c", PROGRAM, cluster.address, never, *arguments],
+        [sys.executable, "-c", ctrl_c.PREAMBLE + PROGRAM, cluster.address, never, *arguments],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         env=environment,

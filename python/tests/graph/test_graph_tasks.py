@@ -15,6 +15,7 @@ import networkx as nx
 import numpy as np
 import pytest
 from kit.cluster import Cluster, eventually
+from kit.ctrl_c import interruptible
 
 from isthmus import TaskView
 from isthmus.graph import from_edges, from_networkx
@@ -115,14 +116,10 @@ def test_ctrl_c_stops_the_tasks(cluster, submitted, monkeypatch, work):
     endless = (
         graph.betweenness if work == "chunks" else lambda: graph.pagerank(tolerance=0, iterations=10**15)
     )
-    # A shell ignores this signal for its background jobs.
-    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
-    try:
+    with interruptible():
         threading.Thread(target=interrupt).start()
         with pytest.raises(KeyboardInterrupt):
             endless()
-    finally:
-        signal.signal(signal.SIGINT, previous)
     assert all(future.cancelled() for future in futures)
     # This needs all slots.
     assert cluster.options(resources={"cpu": 2}).submit(abs, -1).result(60) == 1
@@ -157,9 +154,10 @@ def test_a_bar_counts_chunks_and_iterations(cluster, capsys, monkeypatch):
         eventually(lambda: re.search(r"pagerank: [1-9]\d* iterations", capsys.readouterr().err), "a report")
         signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
 
-    threading.Thread(target=interrupt).start()
-    with pytest.raises(KeyboardInterrupt):
-        graph.pagerank(tolerance=0, iterations=10**15)
+    with interruptible():
+        threading.Thread(target=interrupt).start()
+        with pytest.raises(KeyboardInterrupt):
+            graph.pagerank(tolerance=0, iterations=10**15)
 
 
 PROGRAM = """

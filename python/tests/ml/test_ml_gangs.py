@@ -12,6 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from kit import ctrl_c
 
 import isthmus
 from isthmus.ml._gangs import gathering, limits, network
@@ -158,9 +159,8 @@ def test_a_gathering_gang_makes_way_for_the_tasks_of_a_running_one(client, tmp_p
     ("size", "stop"), [(3, signal.SIGKILL), (2, signal.SIGINT)], ids=["gathering", "running"]
 )
 def test_the_end_of_a_client_frees_the_slots_and_the_lock(client, size, stop):
-    program = (
-        "import isthmus, signal, sys, time\n"
-        "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
+    program = ctrl_c.PREAMBLE + (
+        "import isthmus, sys, time\n"
         "with isthmus.Client(sys.argv[1]) as client:\n"
         f"    client.gang(lambda _: time.sleep(1000), size={size}, start_timeout=1000)"
     )

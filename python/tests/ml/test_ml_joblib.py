@@ -12,6 +12,7 @@ import numpy as np
 import pytest
 from joblib import Parallel, delayed
 from joblib.parallel import get_active_backend
+from kit.ctrl_c import interruptible
 
 import isthmus
 
@@ -121,12 +122,8 @@ def test_ctrl_c_frees_the_slots(cluster):
         os.kill(pid, signal.SIGINT)
         time.sleep(1000)
 
-    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
-    try:
-        with pytest.raises(KeyboardInterrupt):
-            Parallel(2)([delayed(time.sleep)(1000), delayed(interrupt)(os.getpid())])
-    finally:
-        signal.signal(signal.SIGINT, previous)
+    with interruptible(), pytest.raises(KeyboardInterrupt):
+        Parallel(2)([delayed(time.sleep)(1000), delayed(interrupt)(os.getpid())])
     assert cluster.submit(abs, -1).result(100) == 1
 
 

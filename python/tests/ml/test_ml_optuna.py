@@ -9,6 +9,7 @@ import time
 import joblib
 import optuna
 import pytest
+from kit.ctrl_c import interruptible
 from optuna.trial import TrialState
 
 import isthmus
@@ -194,12 +195,8 @@ def test_ctrl_c_leaves_no_trial_running(optimize, cluster, n_jobs):
             os.kill(pid, signal.SIGINT)
         time.sleep(1000)
 
-    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
-    try:
-        with pytest.raises(KeyboardInterrupt):
-            optimize(objective, study=study, n_jobs=n_jobs)
-    finally:
-        signal.signal(signal.SIGINT, previous)
+    with interruptible(), pytest.raises(KeyboardInterrupt):
+        optimize(objective, study=study, n_jobs=n_jobs)
     assert states(study) == ["FAIL"] * n_jobs
     assert cluster.submit(abs, -1).result(100) == 1
 

@@ -16,6 +16,7 @@ from xml.etree import ElementTree as ET
 import numpy as np
 import pandas as pd
 import pytest
+from kit import ctrl_c
 from kit.cluster import RELEASE
 
 import isthmus
@@ -254,8 +255,7 @@ def test_a_failure_keeps_the_work_of_other_steps(pipeline, tmp_path):
 
 
 PROGRAM = """
-import dataclasses, os, signal, sys, time, isthmus
-signal.signal(signal.SIGINT, signal.default_int_handler)
+import dataclasses, os, sys, time, isthmus
 pipeline = isthmus.ml.Pipeline("pipeline")
 
 @dataclasses.dataclass
@@ -283,7 +283,7 @@ with isthmus.Client(slots=1, swift=sys.argv[1]):
 
 @pytest.mark.parametrize(("sent", "status"), [(signal.SIGKILL, "killed"), (signal.SIGINT, "interrupted")])
 def test_a_stopped_run_goes_on_where_it_was(pipeline, tmp_path, sent, status):
-    (tmp_path / "program.py").write_text(PROGRAM)
+    (tmp_path / "program.py").write_text(ctrl_c.PREAMBLE + PROGRAM)
     command = [sys.executable, "program.py", FUNCTIONS]
     with subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.DEVNULL) as process:
         try:

@@ -10,6 +10,7 @@ import textwrap
 import time
 from pathlib import Path
 
+from kit import ctrl_c
 from kit.cluster import eventually
 
 HERE = Path(__file__).resolve().parent
@@ -58,7 +59,7 @@ def finished(process: subprocess.Popen[str]) -> tuple[str, str]:
 
 def interrupted(text: str, times: int) -> tuple[int, str, str, float]:
     """Send Ctrl-C after each line that the program prints. Returns exit code, output, errors and duration."""
-    process = program("import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n" + text)
+    process = program(ctrl_c.PREAMBLE + text)
     assert process.stdout is not None
     lines = []
     for _ in range(times):
