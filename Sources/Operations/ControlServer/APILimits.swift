@@ -34,6 +34,8 @@ extension Limits {
     /// The window of a call, which is renewed when half of it is used. No single request gets that far. If a
     /// renewal waits behind a full socket until its request has ended, NIO fails the whole connection.
     package static let controlWindowBytes = 2 * brokerRequestBytesMax + 1 << 20
+    /// What `ConnectionWindow` adds to NIO's window of a connection: half of the most that HTTP/2 allows.
+    static let controlConnectionWindowBytes = 1 << 30
     /// gRPC closes the connection of a caller that keeps sending pings more often than this.
     package static let controlPingIntervalMin = Interval.seconds(1)
     /// How long a graceful stop waits for callers that do not read the end of their calls.

@@ -26,7 +26,11 @@ struct ControlListener: HTTP2ServerTransport.ListenerFactory {
     @Sendable static func prepare(stream: any Channel) -> EventLoopFuture<Void> {
         stream.eventLoop.makeCompletedFuture {
             try stream.pipeline.syncOperations.addHandlers(
-                TimeoutFilter(), RequestSizeGuard(), position: .first)
+                HeadersFirst(), TimeoutFilter(), RequestSizeGuard(), position: .first)
+            if let window = try stream.parent?.pipeline.syncOperations.handler(type: ConnectionWindow.self) {
+                try stream.pipeline.syncOperations.addHandler(
+                    ConnectionWindow.Meter(of: window), position: .first)
+            }
             // A connection to the Unix socket has none.
             let calls = try? stream.parent?.pipeline.syncOperations.handler(type: ConnectionCalls.self)
             try calls?.opened(stream)
@@ -48,7 +52,9 @@ struct ControlListener: HTTP2ServerTransport.ListenerFactory {
         case .unix(let descriptor):
             return try await bootstrap.bind(descriptor) { channel in
                 connections.add(channel)
-                return connectionConfigurator.configure(channel: channel, tls: .none)
+                return channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(ConnectionWindow())
+                }.flatMap { connectionConfigurator.configure(channel: channel, tls: .none) }
             }
         case .tcp(let address, let tls, let lease, let tokens):
             let strangers = StrangerTable()
@@ -58,7 +64,7 @@ struct ControlListener: HTTP2ServerTransport.ListenerFactory {
                     let calls = ConnectionCalls(strangers: strangers, tokens: tokens)
                     try channel.pipeline.syncOperations.addHandlers(
                         calls.strangerGuard, calls, SilenceDeadline(lease: lease),
-                        NIOSSLServerHandler(context: tls), calls.strangerGuard.feeder)
+                        NIOSSLServerHandler(context: tls), calls.strangerGuard.feeder, ConnectionWindow())
                 }.flatMap {
                     connectionConfigurator.configure(channel: channel, tls: .configured(requireALPN: false))
                 }
