@@ -36,6 +36,13 @@ def test_nothing_of_a_release_is_gone(kind: str) -> None:
     assert [entry for entry in released(kind) if entry not in today] == []
 
 
+def test_the_swift_error_gains_no_case() -> None:
+    """One would break each `switch` of a user. Give a new failure an `IsthmusError.Code` instead."""
+    source = (ROOT / "Sources/Libraries/Isthmus/API/IsthmusError.swift").read_text()
+    lines = re.findall(r"(?m)^    (?:indirect )?case (.*)", re.sub(r"\([^()]*\)", "", source))
+    assert len(re.findall(r"\w+", " ".join(lines))) == 22
+
+
 @pytest.mark.parametrize(
     "entry",
     [

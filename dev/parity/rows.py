@@ -18,6 +18,12 @@ ROWS: dict[str, list[Row]] = {
     "Making a client": [
         Row("starting a cluster", "Client", "Client; Client.makeEmbedded"),
         Row(
+            "all settings as one value",
+            "",
+            "Client.Configuration*; Client(configuration)",
+            "Python: a dictionary of keyword arguments",
+        ),
+        Row(
             "deprecated names",
             "",
             "Client.embedded*; Function; Outcome; TaskOptions.Retries.backoffMax",
@@ -129,7 +135,7 @@ ROWS: dict[str, list[Row]] = {
         Row(
             "the current client",
             "get_client; current",
-            "Client.current; Client.run; TaskContext.client",
+            "Client.current; Client.run; withClient; TaskContext.client",
             "Python: that of the innermost `with`, or the only open one; in a task, a client of its cluster",
         ),
         Row("the client of a library", "choose_client*; Client.client", "", _INTEGRATION),
@@ -395,6 +401,7 @@ ROWS: dict[str, list[Row]] = {
     ],
     "Errors": [
         Row("all errors", "IsthmusError", "IsthmusError"),
+        Row("the kind of an error", "", "IsthmusError.code; IsthmusError.Code*", "Python: its class"),
         Row(
             "exception of a Python function",
             "RemoteError*",

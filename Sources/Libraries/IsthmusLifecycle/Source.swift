@@ -6,29 +6,26 @@ extension IsthmusService {
     public struct Source: Sendable {
         let open: @Sendable (Logger) async throws -> Client
 
-        /// For the arguments of `Client` that the other sources lack. Give it the logger, and
-        /// `renewSession: true` to outlive restarts.
+        /// For a client that your own code makes. Give it the logger, and `renewSession` to outlive restarts.
         public init(_ open: @escaping @Sendable (Logger) async throws -> Client) { self.open = open }
 
-        /// A cluster on this machine, which is started again if its process ends. The arguments are those of
-        /// `Client.makeEmbedded`.
+        /// Unless the configuration says otherwise, the client has the service's logger, outlives restarts
+        /// of its cluster, and prints no output of tasks.
         ///
-        /// The service has started when the packages are installed, the modules have arrived and the
-        /// initializer has run. So a mistake in them stops the server, instead of failing its requests.
-        public static func embedded(
-            project: String? = nil, packages: [String] = [], pythonModules: [String] = [],
-            python: String? = nil, slots: Int? = nil, swiftExecutable: String? = nil, backends: [String] = [],
-            environment: [String: String] = [:], initializer: TaskInitializer? = nil
-        ) -> Source {
-            Source { logger in
-                let client = try await Client.makeEmbedded(
-                    slots: slots, python: python, swiftExecutable: swiftExecutable, backends: backends,
-                    initializer: initializer, forwardOutput: false, pythonModules: pythonModules,
-                    environment: environment, packages: packages, project: project, logger: logger,
-                    renewSession: true)
+        /// With an embedded cluster, the service has started when the packages are installed, the modules
+        /// have arrived and the initializer has run. So a mistake in them stops the server, instead of
+        /// failing its requests.
+        public init(configuration: Client.Configuration) {
+            self.init { logger in
+                var configuration = configuration
+                configuration.logger = configuration.logger ?? logger
+                configuration.renewSession = configuration.renewSession ?? true
+                configuration.forwardOutput = configuration.forwardOutput ?? false
+                let client = try await Client(configuration: configuration)
+                guard configuration.address == nil, configuration.cluster.slots != 0 else { return client }
                 do {
                     let first = client.options(TaskOptions(name: "the start of IsthmusService"))
-                    if slots != 0 { _ = try await first.submit(.python("builtins:int"), as: Int.self).value }
+                    _ = try await first.submit(.python("builtins:int"), as: Int.self).value
                 } catch {
                     await client.close()
                     throw error
@@ -37,18 +34,33 @@ extension IsthmusService {
             }
         }
 
+        /// A cluster on this machine, which is started again if its process ends. The arguments are
+        /// properties of `Client.Configuration`; see ``init(configuration:)``.
+        public static func embedded(
+            project: String? = nil, packages: [String] = [], pythonModules: [String] = [],
+            python: String? = nil, slots: Int? = nil, swiftExecutable: String? = nil, backends: [String] = [],
+            environment: [String: String] = [:], initializer: TaskInitializer? = nil
+        ) -> Source {
+            Source(
+                configuration: .embedded(slots: slots) {
+                    ($0.project, $0.packages, $0.pythonModules) = (project, packages, pythonModules)
+                    ($0.environment, $0.initializer) = (environment, initializer)
+                    ($0.cluster.python, $0.cluster.swiftExecutable) = (python, swiftExecutable)
+                    $0.cluster.backends = backends
+                })
+        }
+
         /// A cluster that runs elsewhere. The arguments are those of `Client(connecting:)`.
         public static func connect(
             _ address: String, keys: String? = nil, project: String? = nil, packages: [String] = [],
             pythonModules: [String] = [], environment: [String: String] = [:],
             initializer: TaskInitializer? = nil
         ) -> Source {
-            Source { logger in
-                try await Client(
-                    connecting: address, keys: keys, initializer: initializer, pythonModules: pythonModules,
-                    environment: environment, renewSession: true, packages: packages, project: project,
-                    logger: logger)
-            }
+            Source(
+                configuration: .connect(address, keys: keys) {
+                    ($0.project, $0.packages, $0.pythonModules) = (project, packages, pythonModules)
+                    ($0.environment, $0.initializer) = (environment, initializer)
+                })
         }
     }
 }

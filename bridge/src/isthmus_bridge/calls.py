@@ -71,7 +71,7 @@ def loading_failed(what: str, error: BaseException) -> str:
     if not isinstance(error, ModuleNotFoundError):
         return words
     return (
-        f"{words}. {cures.missing_module()} Or send its functions and classes by value: "
+        f"{words}. {cures.missing_module(error.name)} Or send its functions and classes by value: "
         "cloudpickle.register_pickle_by_value(module)"
     )
 

@@ -20,8 +20,14 @@ def installing(library: str, extra: str = "") -> str:
     return f"pip install 'isthmus[{extra}]'" if extra else f"pip install '{library}'"
 
 
-def missing_module() -> str:
+def missing_module(name: str | None) -> str:
     """What to do if an executor cannot import a module."""
+    from isthmus_bridge.runtime import program_modules
+
+    return program_modules.explain(name) + _supplying()
+
+
+def _supplying() -> str:
     if is_built(sys.executable):
         return (
             "The tasks of this client do not see the worker's packages: add the module's package to the "

@@ -121,7 +121,7 @@ def _traceback(error: BaseException) -> str:
         _cut_own_frames(told)
         text = "".join(told.format())
         if isinstance(error, ModuleNotFoundError) and told.stack:
-            text += f"{cures.missing_module()}\n"
+            text += f"{cures.missing_module(error.name)}\n"
         return _cut(text)
     except _RAISED_BY_CLASSES as problem:
         return f"{exception_name(error)}: <no traceback: formatting it raised {exception_name(problem)}>\n"

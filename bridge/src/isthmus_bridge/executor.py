@@ -32,6 +32,7 @@ from isthmus_bridge.runtime import (
     output,
     own_client,
     path_order,
+    program_modules,
     stale_imports,
     task_end,
 )
@@ -425,13 +426,13 @@ def main() -> None:
     """Report that the executor is ready, and run tasks until the worker requests a shutdown."""
     path_order.arrange()
     own_client.lend()
-    problem = _unsupported_reason()
-    if problem:
+    if problem := _unsupported_reason():
         _isthmus.failed(problem)
         os._exit(1)
     cancellation.install()
     imports.install()
     children.adapt()
+    program_modules.install()
     os.register_at_fork(after_in_child=_isthmus.detach)
     output.flush_at_line_ends()
     executor = Executor()

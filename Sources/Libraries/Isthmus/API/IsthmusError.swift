@@ -3,6 +3,9 @@ import Wire
 /// Why a task has no value, or could not be submitted.
 ///
 /// Every `description` says what happened, where, and what to do about it.
+///
+/// The cases are final, so a `switch` over them keeps compiling. A new kind of failure gets the nearest case,
+/// and a ``code`` of its own.
 public enum IsthmusError: Error, Sendable, Hashable {
     /// The Python function raised an exception.
     case python(PythonException)

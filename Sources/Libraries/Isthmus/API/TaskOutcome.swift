@@ -96,7 +96,7 @@ struct ReceivedOutcome: Sendable {
         return TaskFailure(
             task: head.attempt.task.description, function: entry.function.description,
             attempt: Int(head.attempt.number), worker: ran ? head.worker.description : "",
-            detail: detail ?? self.detail, output: text(.standardError).lastLines(20))
+            detail: Remedies.inSwift(detail ?? self.detail), output: text(.standardError).lastLines(20))
     }
 
     func outcome(of entry: TaskEntry) -> TaskOutcome {
@@ -231,8 +231,8 @@ struct ReceivedOutcome: Sendable {
         let bases = summary?["bases"]?.listed.dropFirst().compactMap(\.string) ?? []
         return .python(
             PythonException(
-                type: type, message: message, traceback: traceback, task: failure, bases: bases,
-                attributes: attributes, omittedAttributes: omitted))
+                type: type, message: Remedies.inSwift(message), traceback: Remedies.inSwift(traceback),
+                task: failure, bases: bases, attributes: attributes, omittedAttributes: omitted))
     }
 
     /// The error of the task that failed first, which the scheduler passes on to all dependent tasks.
@@ -240,7 +240,8 @@ struct ReceivedOutcome: Sendable {
         let summary = summary
         let failure = TaskFailure(
             task: summary?["task"]?.string ?? "", function: summary?["function"]?.string ?? "", attempt: 0,
-            worker: "", detail: summary?["detail"]?.string ?? dependant.detail, output: "")
+            worker: "", detail: summary?["detail"]?.string.map(Remedies.inSwift) ?? dependant.detail,
+            output: "")
         guard let status = summary?["status"]?.byte.flatMap(OutcomeStatus.init(rawValue:)),
             let reason = summary?["reason"]?.byte.flatMap(OutcomeReason.init(rawValue:)),
             reason != .dependencyFailed

@@ -47,20 +47,25 @@ final class EmbeddedCluster: Sendable {
     }
 
     /// Starts the child and blocks until it is ready. Its log goes to `logger`, or to standard error.
-    init(
-        _ command: ClusterCommand, slots: Int?, python: String?, swiftExecutable: String?, backends: [String],
-        on engine: String?, autoscale: ClosedRange<Int>?, dashboard: Bool, logger: Logger?
-    ) throws(IsthmusError) {
+    init(_ command: ClusterCommand, _ wanted: Client.Configuration.Cluster, logger: Logger?)
+        throws(IsthmusError)
+    {
         let directory = Self.newDirectory()
+        let (engine, swiftExecutable) = (wanted.on, wanted.swiftExecutable)
         var arguments = command.words + ["up", "--embedded", "--directory", directory]
-        if let slots { arguments += ["--slots", String(slots)] }
-        if let autoscale { arguments += ["--autoscale", "\(autoscale.lowerBound):\(autoscale.upperBound)"] }
+        if let slots = wanted.slots { arguments += ["--slots", String(slots)] }
+        if let range = wanted.autoscale {
+            arguments += ["--autoscale", "\(range.lowerBound):\(range.upperBound)"]
+        }
         if let engine { arguments.append("--on=\(engine)") }
-        if dashboard { arguments.append("--dashboard") }
-        if let python { arguments += ["--python", python] }
+        if wanted.dashboard { arguments.append("--dashboard") }
+        if let python = wanted.python { arguments += ["--python", python] }
         if let swiftExecutable { arguments += ["--swift", swiftExecutable] }
-        for address in backends { arguments += ["--backend", address] }
+        for address in wanted.backends { arguments += ["--backend", address] }
         var added = command.environment
+        // `isthmus_bridge.runtime.program_modules` imports from these places.
+        added["ISTHMUS_PROGRAM_CWD"] = FileManager.default.currentDirectoryPath
+        added["ISTHMUS_PROGRAM_FILE"] = Client.thisExecutable ?? ""
         // The logs of engines would fill this program's standard error.
         if environmentVariable("ISTHMUS_LOG") == nil { added["ISTHMUS_QUIET_BACKENDS"] = "1" }
         let environment =

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 
 from isthmus_bridge._limits import CODES_KEPT_MAX
 from isthmus_bridge.cached import bytecode, libraries, statements
+from isthmus_bridge.runtime import program_modules
 from isthmus_bridge.runtime.imports import OWN, STANDARD, Stamp, history, is_installed, stamp
 from isthmus_bridge.shipping.sessions import tenants
 
@@ -160,7 +161,9 @@ def is_shipped(path: str) -> bool:
 
 
 def _import_path() -> list[str]:
-    return [os.path.abspath(folder) for folder in sys.path if isinstance(folder, str)]
+    return [
+        os.path.abspath(folder) for folder in sys.path if isinstance(folder, str)
+    ] + program_modules.folders
 
 
 def _portable(path: str) -> str:

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from isthmus_bridge import sources
 from isthmus_bridge.adapters import CLOUDPICKLE
+from isthmus_bridge.runtime import program_modules
 from isthmus_bridge.runtime.after_import import after_import
 
 __all__ = ["adapt"]
@@ -109,3 +110,4 @@ def _extend_preparation(spawn: Any) -> None:
         return plain(name) | {"isthmus": Later(exec, _PREPARATION, names)}
 
     spawn.get_preparation_data = prepare
+    program_modules.share_with_children(spawn)

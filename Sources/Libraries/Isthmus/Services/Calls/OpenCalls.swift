@@ -156,6 +156,7 @@ extension ClientSession {
 
 extension ServiceError {
     fileprivate init(_ reply: NeutralValue) {
-        self.init(Code(rawValue: reply["code"]?.string ?? ""), reply["message"]?.string ?? "")
+        self.init(
+            Code(rawValue: reply["code"]?.string ?? ""), Remedies.inSwift(reply["message"]?.string ?? ""))
     }
 }
