@@ -53,7 +53,7 @@ struct ControlListener: HTTP2ServerTransport.ListenerFactory {
             return try await bootstrap.bind(descriptor) { channel in
                 connections.add(channel)
                 return channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(ConnectionWindow())
+                    try channel.pipeline.syncOperations.addHandlers(ConnectionWindow(), BandwidthPings())
                 }.flatMap { connectionConfigurator.configure(channel: channel, tls: .none) }
             }
         case .tcp(let address, let tls, let lease, let tokens):
@@ -64,7 +64,8 @@ struct ControlListener: HTTP2ServerTransport.ListenerFactory {
                     let calls = ConnectionCalls(strangers: strangers, tokens: tokens)
                     try channel.pipeline.syncOperations.addHandlers(
                         calls.strangerGuard, calls, SilenceDeadline(lease: lease),
-                        NIOSSLServerHandler(context: tls), calls.strangerGuard.feeder, ConnectionWindow())
+                        NIOSSLServerHandler(context: tls), calls.strangerGuard.feeder, ConnectionWindow(),
+                        BandwidthPings())
                 }.flatMap {
                     connectionConfigurator.configure(channel: channel, tls: .configured(requireALPN: false))
                 }

@@ -8,7 +8,7 @@ import struct
 import pytest
 from kit.grpc_broker import SECONDS, Broker, encode, messages
 
-DATA, HEADERS, RESET, SETTINGS, GO_AWAY, WINDOW_UPDATE = 0, 1, 3, 4, 7, 8
+DATA, HEADERS, RESET, SETTINGS, PING, GO_AWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
 END_STREAM, END_HEADERS = 1, 4
 FRAME_BYTES = 16 << 10
 
@@ -42,6 +42,7 @@ class Peer:
     def __init__(self, connection: socket.socket) -> None:
         self._connection, self.send = connection, connection.sendall
         self.ended = self.received = 0
+        self.pings: list[bytes] = []
         self.send(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, b"") + credit(0, 1 << 30))
         self.send(frame(SETTINGS, 0, b"", 1) + call(1, "Subscribe", messages.SubscribeRequest(topic="large")))
         while not self.received:
@@ -51,6 +52,7 @@ class Peer:
         length, kind, flags, stream = struct.unpack(">3sBBI", self._take(9))
         payload = self._take(int.from_bytes(length, "big"))
         assert kind not in {RESET, GO_AWAY}, payload
+        self.pings += [payload] * (kind == PING)
         self.ended += kind == HEADERS and flags & END_STREAM
         self.received += len(payload) * (kind == DATA and stream == 1)
 
@@ -97,3 +99,20 @@ def test_large_requests_pass_while_nothing_is_read(peer):
         peer.send(publish(3 + 2 * number, 4 << 20))
     while peer.ended < 6:
         peer.read()
+
+
+def test_a_ping_may_follow_each_response_but_no_more(peer):
+    payloads = [b"%8d" % number for number in range(300)]
+    for number, payload in enumerate(payloads):
+        ping, cut = frame(PING, 0, payload), number % 17
+        peer.send(publish(3 + 2 * number, 1) + ping[:cut])
+        while peer.ended <= number:
+            peer.read()
+        peer.send(ping[cut:])
+        while len(peer.pings) <= number:
+            peer.read()
+    assert peer.pings == payloads
+    peer.send(frame(PING, 0, bytes(8)) * 10)
+    with pytest.raises(AssertionError, match="too_many_pings"):  # noqa: PT012
+        while True:
+            peer.read()
