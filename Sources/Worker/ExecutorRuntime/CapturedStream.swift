@@ -15,6 +15,8 @@ final class CapturedStream: Sendable {
     private let cutAt: Atomic<Int>
     /// The offset of the first byte whose memory has not been released.
     private let heldFrom: Atomic<Int>
+    /// How many bytes of a task are kept.
+    let keptMax = Atomic(Limits.outputBytesPerTaskMax)
 
     /// Nil for a terminal, a pipe or a file on disk, which are not captured.
     init?(_ descriptor: Int32, _ kind: OutcomePart) {
@@ -46,7 +48,7 @@ final class CapturedStream: Sendable {
             heldFrom.store(end, ordering: .relaxed)
             return nil
         }
-        let kept = max(start, end - Limits.outputBytesPerTaskMax)
+        let kept = max(start, end - keptMax.load(ordering: .relaxed))
         var bytes = [UInt8](repeating: 0, count: end - kept)
         guard case .bytes(let count) = try? file.read(into: &bytes, position: kept) else { return nil }
         bytes.removeSubrange(count...)
@@ -60,7 +62,7 @@ final class CapturedStream: Sendable {
     /// bytes that `cut` will not read.
     func trim() {
         guard let size = try? file.size() else { return }
-        let kept = size - Limits.outputBytesPerTaskMax
+        let kept = size - keptMax.load(ordering: .relaxed)
         if kept - heldFrom.load(ordering: .relaxed) > ExecutorLimits.outputHeldMax { giveBack(upTo: kept) }
     }
 

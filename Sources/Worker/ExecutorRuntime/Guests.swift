@@ -28,8 +28,11 @@ struct Hosting {
     fileprivate var tickets: [AttemptID: GuestTicket] = [:]
     fileprivate var stops: [(ticket: GuestTicket, reason: StopReason)] = []
     fileprivate var isAnnounced = false
+    /// The serial guest that wants to know when other work arrives.
+    fileprivate var listener: AttemptID?
 
     fileprivate mutating func markAnnounced(_ value: Bool) { isAnnounced = value }
+    fileprivate mutating func listen(as guest: AttemptID?) { (listener, isAnnounced) = (guest, false) }
 
     /// Returns false if the attempt is neither the host nor a concurrent guest.
     mutating func stop(_ attempt: AttemptID, _ reason: StopReason) -> Bool {
@@ -85,6 +88,24 @@ extension ExecutorChannel {
         // As if the runner had been busy for long, so that the watcher takes over at once.
         busySince.store(1, ordering: .sequentiallyConsistent)
         wake.signal()
+    }
+
+    /// Returns a descriptor that is readable once other work waits for the running guest, a serial one.
+    package func watchForWork() -> Int32 {
+        state.withLock { state in
+            guestWake.drain()
+            let running = state.running?.attempt
+            state.hosting?.listen(as: running)
+            announceGuests(&state)
+        }
+        busySince.store(1, ordering: .sequentiallyConsistent)
+        wake.signal()
+        return guestDescriptor
+    }
+
+    /// Changes how much of the output of each task is kept.
+    package func keepOutput(bytes: Int) {
+        for stream in captured { stream.keptMax.store(bytes, ordering: .relaxed) }
     }
 
     /// Never blocks. After nil, wait until `guestDescriptor` is readable.
@@ -166,7 +187,8 @@ extension ExecutorChannel {
 
     /// Wakes whoever waits for `nextGuest`, if there is something to do.
     func announceGuests(_ state: inout State) {
-        guard state.hosting?.isSerial == false, state.hosting?.isAnnounced == false,
+        let isWatched = state.running != nil && state.hosting?.listener == state.running?.attempt
+        guard state.hosting?.isSerial == false || isWatched, state.hosting?.isAnnounced == false,
             !state.queue.isEmpty || state.hosting?.isEnding == true || state.hosting?.stops.isEmpty == false
         else { return }
         state.hosting?.markAnnounced(true)

@@ -9,6 +9,7 @@ enum GuestFunctions {
             .init("concurrency", noArguments: concurrency), .init("begin_hosting", oneArgument: beginHosting),
             .init("next_guest", noArguments: nextGuest), .init("finish_guest", arguments: finishGuest),
             .init("guest_attempt", oneArgument: guestAttempt),
+            .init("watch_for_work", noArguments: watchForWork), .init("keep_output", oneArgument: keepOutput),
         ]
     }
 
@@ -23,6 +24,19 @@ enum GuestFunctions {
             let serially = try unsafe python.int(object!) != 0
             python.released { BuiltinModule.channel.beginHosting(serially: serially) }
             return try python.int(Int(BuiltinModule.channel.guestDescriptor))
+        }
+    }
+
+    private static let watchForWork: cpython_call = { _, _ in
+        unsafe Interpreter.entered { python throws(PythonError) in
+            try python.int(Int(BuiltinModule.channel.watchForWork()))
+        }
+    }
+
+    private static let keepOutput: cpython_call = { _, object in
+        unsafe Interpreter.entered { python throws(PythonError) in
+            BuiltinModule.channel.keepOutput(bytes: max(0, try unsafe python.int(object!)))
+            return try python.none()
         }
     }
 

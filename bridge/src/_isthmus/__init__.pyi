@@ -88,6 +88,12 @@ def begin_hosting(serially: bool, /) -> int:
     descriptor that this returns is readable while that has news. It must not be read.
     """
 
+def watch_for_work() -> int:
+    """A descriptor that is readable once other work waits for the running serial guest. Do not read it."""
+
+def keep_output(size: int, /) -> None:
+    """Keep this many bytes of each stream of a task from now on."""
+
 def next_guest() -> tuple[int, tuple[int, int, int, Any, Any]] | None:
     """`(ticket, work)`, where work is like the result of `next`; None if there is nothing to do now.
 

@@ -36,7 +36,7 @@ final class SharedTask {
         runTime = world.upTo(
             world.random.element(of: [.microseconds(50), .microseconds(50), .milliseconds(20), .seconds(3)]))
         switch sharing {
-        case .actor(_, let restarts, _): (isIdempotent, timeout) = (restarts > 0, nil)
+        case .actor(_, let restarts, _, _): (isIdempotent, timeout) = (restarts > 0, nil)
         case .call:
             (isIdempotent, timeout) = (
                 world.random.happens(200), world.random.happens(30) ? .seconds(1) : nil
@@ -109,7 +109,7 @@ final class SharedTask {
         world.count(.callAnswered)
         world.expect(host.number >= actor.answeredBy, "an actor answers from two places", id)
         actor.answeredBy = host.number
-        guard case .actor(1, _, _) = actor.sharing else { return }
+        guard case .actor(1, _, _, _) = actor.sharing else { return }
         let key = AttemptID(task: TaskID(session: id.session, sequence: 0), number: 0)
         world.expect(
             actor.lastCalls[key] ?? 0 < id.sequence, "the calls of one caller answer out of order", id)
@@ -118,7 +118,7 @@ final class SharedTask {
 
     private func isLost(_ reason: OutcomeReason) {
         if actor != nil { world.count(.callLost) }
-        if case .actor(_, .max, _) = sharing {
+        if case .actor(_, .max, _, _) = sharing {
             world.expect(false, "an actor with restarts left is lost", id)
         }
         guard case .pooled = sharing, isIdempotent else { return }

@@ -71,7 +71,9 @@ final class SharingWorld: SmallWorld<SharingSituation> {
         case 0..<12:
             let restarts = random.element(of: [0, 1, 3, UInt16.max])
             submit(
-                .actor(concurrency: random.element(of: [1, 1, 4]), restarts: restarts, keepsSlot: false),
+                .actor(
+                    concurrency: random.element(of: [1, 1, 4]), restarts: restarts, keepsSlot: false,
+                    yields: restarts == 0),
                 place)
         case 12..<55 where !actors.isEmpty:
             let actor = random.element(of: actors.suffix(3))

@@ -13,8 +13,9 @@ package enum Sharing: Hashable, Sendable, BitwiseCopyable {
     case none
     /// A guest of the pool for these options, as far as they concern the process.
     case pooled(options: UInt32, HostKind)
-    /// The host of an actor.
-    case actor(concurrency: UInt32, restarts: UInt16, keepsSlot: Bool)
+    /// The host of an actor. If it `yields`, a long call may end early for the next one, so it has to see
+    /// that.
+    case actor(concurrency: UInt32, restarts: UInt16, keepsSlot: Bool, yields: Bool = false)
     /// A guest of this actor.
     case call(TaskID)
 }
@@ -93,6 +94,7 @@ struct GuestGroup {
     var restarts: UInt32 = 0
     var restartsLeft: UInt16 = 0
     var keepsSlot = false
+    var yields = false
     var endedCalls: UInt64 = 0
 
     var isActor: Bool { if case .actor = key { true } else { false } }

@@ -12,11 +12,12 @@ extension Scheduler {
             shared.join(task, as: .guest, .pool(id.session, options: options, tasks[task].requirement))
             shared[groupOf: task].kind = kind
             tasks[task].lane = .none
-        case .actor(let concurrency, let restarts, let keepsSlot):
+        case .actor(let concurrency, let restarts, let keepsSlot, let yields):
             shared.join(task, as: .host, .actor(id))
             shared[groupOf: task].kind.concurrency = concurrency
             shared[groupOf: task].restartsLeft = restarts
             shared[groupOf: task].keepsSlot = keepsSlot
+            shared[groupOf: task].yields = yields
         case .call(let actor):
             shared.join(task, as: .guest, .actor(actor))
             tasks[task].lane = .none

@@ -51,7 +51,8 @@ extension Scheduler {
                 misses += 1
             } else {
                 // Calls that wait at a worker that is lost count as possibly started, so long ones stay here.
-                let ahead = estimates.isShort(tasks[task].function) ? Limits.actorCallsAhead : 0
+                var ahead = estimates.isShort(tasks[task].function) ? Limits.actorCallsAhead : 0
+                if shared.groups[group].yields { ahead = max(ahead, 1) }
                 if shared[host].guests >= concurrency + ahead { break }
                 seat(task, ofQueue: place, with: host, now: now, into: &actions)
                 misses = 0

@@ -44,6 +44,7 @@ final class ServiceHosting: Part {
     ) {
         (self.tables, self.state, self.objects, self.causes) = (tables, state, objects, causes)
         (self.actors, self.inspector) = (actors, inspector)
+        actors.service.liveOutput = { inspector.output(of: $0)?.pieces ?? [] }
         let (configuration, writer) = (tables.configuration, state.writer)
         nodes = NodeService(expectsMore: !configuration.expected.isEmpty)
         host = ServiceHost(

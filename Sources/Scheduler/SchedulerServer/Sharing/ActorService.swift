@@ -27,6 +27,7 @@ final class ActorService: HostedService {
     var isCallerRunning = false
     /// For the directory to cancel.
     var killed: [TaskID] = []
+    var liveOutput: (TaskID) -> [OutputPiece] = { _ in [] }
 
     private(set) var bytes = 0
     private var checkpoints: [String: EncodedValue] = [:]
@@ -48,6 +49,7 @@ final class ActorService: HostedService {
     }
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        if call.verb == "output" { return try output(call, host) }
         _ = try call.arguments()
         switch call.verb {
         case "list":
@@ -63,6 +65,22 @@ final class ActorService: HostedService {
             host.answer(call, .null, values: checkpoints[call.name].map { [$0] } ?? [])
         default: throw call.unknownVerb
         }
+    }
+
+    /// What a running task of the caller has written, beyond the bytes that the caller has.
+    private func output(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        let arguments = try call.arguments("task", "offsets")
+        let offsets = try arguments.numbers("offsets")
+        guard let task = try arguments.text("task").flatMap({ TaskID($0) }), task.session == call.id.session,
+            offsets.count == 2
+        else { throw ServiceFailure(.invalid, "output needs a task of the caller, and two offsets") }
+        let pieces = liveOutput(task)
+        let streams = zip([OutcomePart.standardOutput, .standardError], offsets).map { kind, offset in
+            // After a gap, the caller has to wait for the outcome, which has more.
+            let piece = pieces.last { $0.kind == kind && $0.offset <= offset }
+            return NeutralValue.bytes(piece.map { Array($0.bytes.dropFirst(Int(offset) - $0.offset)) } ?? [])
+        }
+        host.answer(call, .array(streams))
     }
 
     private func save(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {

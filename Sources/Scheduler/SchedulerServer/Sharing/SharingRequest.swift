@@ -21,6 +21,7 @@ struct SharingRequest: Hashable, Sendable {
     var actor: String?
     var about = ""
     var restarts: UInt16 = 0
+    var yields = false
     /// For a call, its actor.
     var callee: TaskID?
 
@@ -42,6 +43,7 @@ struct SharingRequest: Hashable, Sendable {
             let isID = name.utf8.count > 17 && TaskID(name)?.description == name
             actor = try OptionTable.expect(field, isID ? nil : name, "a name that does not look like an id")
         case "actor_about": about = try text(Limits.actorAboutBytesMax)
+        case "actor_yields": yields = try OptionTable.expect(field, field.flag, "true or false")
         case "restarts":
             restarts = UInt16(
                 clamping: try OptionTable.expect(field, field.unsigned, "a whole number from 0"))
@@ -88,7 +90,7 @@ extension SubmitOptions {
         if sharing.actor != nil {
             return .actor(
                 concurrency: sharing.concurrency, restarts: sharing.restarts,
-                keepsSlot: placement.resources["cpu"] ?? 0 > 0)
+                keepsSlot: placement.resources["cpu"] ?? 0 > 0, yields: sharing.yields)
         }
         let mode: ExecutionMode = sharing.usesThreads ? .threadHost : .asyncioHost
         let host = HostKind(executor: kind, mode: mode, concurrency: sharing.concurrency)

@@ -199,7 +199,7 @@ struct OptionTable {
         case "idempotent": options.idempotent = try expect(field, field.flag, "true or false")
         case "mode": (options.mode, options.sharing.usesThreads) = (try mode(field), field.string == "thread")
         case "concurrency": try options.sharing.read(field)
-        case "actor", "actor_about", "restarts", "actor_call": try options.sharing.read(field)
+        case "actor", "actor_about", "actor_yields", "restarts", "actor_call": try options.sharing.read(field)
         case "name": options.name = try expect(field, field.string, "text")
         case "priority": options.priority = try priority(field)
         case "quiet": options.quiet = try expect(field, field.flag, "true or false")
