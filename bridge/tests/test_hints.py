@@ -96,13 +96,13 @@ class Pair(NamedTuple):
 
 
 Tree = TypeAliasType("Tree", "T | list[Tree[T]]", type_params=(T,))
-RED, ORIGIN = Color.RED, Point(0.0, None)
+RED, ORIGIN = Color.RED, Point(0, None)
 
 
 @pytest.mark.parametrize(
     ("hint", "value", "built"),
     [
-        (Point, {"x": 1, "next": {"x": 0}}, Point(1.0, ORIGIN)),
+        (Point, {"x": 1, "next": {"x": 0}}, Point(1, ORIGIN)),
         (Box[list[Color]], {"item": ["red"]}, Box([RED])),
         (ColorBox, {"item": "red", "scale": 2}, ColorBox(RED, 2)),
         (ColorBox, {"item": "red", "total": 0.5, "tag": None}, ColorBox(RED, 2, tag=None)),
@@ -115,10 +115,10 @@ RED, ORIGIN = Color.RED, Point(0.0, None)
         (Checked, {"color": "red"}, Checked(Color=RED)),
         (Options, {"color": "red"}, {"color": RED}),
         (Pair, {"color": "red"}, Pair(RED)),
-        (Pair, ["red", 2], Pair(RED, 2.0)),
+        (Pair, ["red", 2], Pair(RED, 2)),
         (Literal[Color.RED], "red", RED),
         (Point | Twin, {"x": 0, "next": None}, ORIGIN),
-        (list[float] | tuple[float, ...], [1], [1.0]),
+        (list[float] | tuple[float, ...], [1], [1]),
         (tuple[Color, Path], [1, "a"], (Color.ONE, Path("a"))),
         (frozenset[tuple[int, ...]], [[1]], frozenset({(1,)})),
         (abc.Mapping[Color, abc.Set[int]], {"red": [1]}, {RED: {1}}),
@@ -245,7 +245,7 @@ def test_variadic_parameters() -> None:
 
     def unpacked(**options: Unpack[Options]) -> None: ...
 
-    assert repr(bind(each, ["red", "p"], {"a": 1})) == repr(([RED, Path("p")], {"a": 1.0}))
+    assert repr(bind(each, ["red", "p"], {"a": 1})) == repr(([RED, Path("p")], {"a": 1}))
     assert bind(unpacked, [], {"color": "red"}) == ([], {"color": RED})
 
 

@@ -89,8 +89,8 @@ def _alike(hint: Hint, build: Builder, values: Any, strict: bool, keys: Any = No
 def _collection(hint: Hint, build: Builder, value: Any, strict: bool) -> Any:
     kind = type(value)
     is_instance = isinstance(value, hint.origin)
-    # Swift's `[UInt8]` arrives as bytes.
-    is_listed = kind is list or (kind is bytes and hint.arg(0).origin in (int, float))
+    # Swift's `[UInt8]` arrives as bytes, or through a handle as a bytearray.
+    is_listed = kind is list or (kind in (bytes, bytearray) and hint.arg(0).origin in (int, float))
     if not is_listed and not (is_instance and kind in (tuple, set, frozenset)):
         return _other(hint, value, strict)
     built = _alike(hint.arg(0), build, value, strict)
@@ -103,7 +103,9 @@ def _collection(hint: Hint, build: Builder, value: Any, strict: bool) -> Any:
 
 
 def _fixed(hint: Hint, builders: list[Builder], value: Any, strict: bool) -> Any:
-    if type(value) not in (list, tuple, bytes) or (type(value) is tuple and len(value) != len(builders)):
+    if type(value) not in (list, tuple, bytes, bytearray) or (
+        type(value) is tuple and len(value) != len(builders)
+    ):
         return _other(hint, value, strict)
     if len(value) != len(builders):
         raise Misfit(f"expected the {len(builders)} elements of {hint}, found {len(value)}")
@@ -163,8 +165,8 @@ def _only(fitting: dict[Hint, Any], value: Any) -> Any:
     first = choices[0]
     if all(type(one) is type(first) and repr(one) == repr(first) for one in choices[1:]):
         return first
-    # "An array or the like" takes a list too, and "any number" an int.
-    if any(map(_is_tabular, fitting)) or all(one.origin in (float, complex) for one in fitting):
+    # "An array or the like" takes a list too.
+    if any(map(_is_tabular, fitting)):
         return value
     raise Ambiguous(
         f"it fits {' and '.join(map(str, fitting))}: tell them apart with a Literal field, or pass an "

@@ -34,7 +34,7 @@ def leaf(hint: Hint) -> Builder:
         build = _number
     elif kind is os.PathLike or issubclass(kind, pathlib.PurePath):
         build = _path
-    elif kind in (bytearray, memoryview):
+    elif kind in (bytes, bytearray, memoryview):
         build = _buffer
     elif library_name(kind) == ARRAY:
         build = _array
@@ -56,10 +56,8 @@ def _instance(hint: Hint, value: Any, strict: bool) -> Any:
 
 
 def _number(hint: Hint, value: Any, strict: bool) -> Any:
-    if type(value) is int:
-        # Python allows an int for a float, so one that would be rounded stays what it is.
-        return hint.origin(value) if abs(value) <= sys.float_info.max and float(value) == value else value
-    return value if type(value) is float else _instance(hint, value, strict)
+    # Python allows an int for a float, and does not convert it.
+    return value if type(value) in (int, float) else _instance(hint, value, strict)
 
 
 def _path(hint: Hint, value: Any, strict: bool) -> Any:
@@ -73,7 +71,8 @@ def _path(hint: Hint, value: Any, strict: bool) -> Any:
 
 
 def _buffer(hint: Hint, value: Any, strict: bool) -> Any:
-    return hint.origin(value) if type(value) is bytes else _instance(hint, value, strict)
+    is_other = type(value) in (bytes, bytearray) and type(value) is not hint.origin
+    return hint.origin(value) if is_other else _instance(hint, value, strict)
 
 
 def _literal(hint: Hint, value: Any, strict: bool) -> Any:
@@ -101,12 +100,12 @@ def _member(hint: Hint, value: Any, strict: bool) -> Any:
 
 
 def _array(hint: Hint, value: Any, strict: bool) -> Any:
-    if type(value) not in (list, bytes):
+    if type(value) not in (list, bytes, bytearray):
         return _instance(hint, value, strict)
     numpy = sys.modules["numpy"]
     element = hint.arg(1).arg(0).origin if hint.arg(1).origin is numpy.dtype else object
     dtype = element if element in numpy.sctypeDict.values() else None
-    if type(value) is bytes:
+    if type(value) is not list:
         value, dtype = list(value), dtype or numpy.uint8
     return _exact_array(value, dtype)
 
