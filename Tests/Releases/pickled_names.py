@@ -140,7 +140,7 @@ NAMED_BY_TEXT = {
     "isthmus_bridge.actors": "call",
     "isthmus_bridge.bindings.__main__": "main",
     "isthmus_bridge.calls": "convert put",
-    "isthmus_bridge.objects.entry": "PythonInterpreter call copy_of_handle",
+    "isthmus_bridge.objects.entry": "PythonInterpreter call copy_of_handle request",
     "isthmus_bridge.otel": "configure",
     "isthmus_bridge.shipping.sessions": "set_up",
     "isthmus_networkx": "backend_info",

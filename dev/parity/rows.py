@@ -324,6 +324,7 @@ ROWS: dict[str, list[Row]] = {
             "handles of Python objects, and bindings",
             "",
             "Client.python; Client.makeInterpreter*; PythonInterpreter*; PythonObject*; PythonFunction*; "
+            "PythonLiteral*; PythonKeywords*; PythonStarred*; PythonCoroutineTaker*; PythonCoroutineTaking*; "
             "PythonSlice*; PythonBinding*; Omittable; Optional.pythonDefault",
             "Swift only: a Python program has the objects themselves",
         ),

@@ -20,7 +20,7 @@ extension IsthmusService {
                 var configuration = configuration
                 configuration.logger = configuration.logger ?? logger
                 configuration.renewSession = configuration.renewSession ?? true
-                configuration.forwardOutput = configuration.forwardOutput ?? false
+                configuration.isOfService = true
                 let client = try await Client(configuration: configuration)
                 guard configuration.address == nil, configuration.cluster.slots != 0 else { return client }
                 do {

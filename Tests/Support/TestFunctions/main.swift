@@ -107,6 +107,17 @@ if CommandLine.arguments.dropFirst().first == "forward" {
     await client.shutdown()
     exit(0)
 }
+if CommandLine.arguments.dropFirst().first == "interpreter" {
+    // Defines the functions of a source text, calls those that are named, and prints their names in between.
+    let client = try await Client(connecting: CommandLine.arguments[2])
+    try await client.python.exec(CommandLine.arguments[3])
+    for name in CommandLine.arguments.dropFirst(4) {
+        print(name)
+        try await client.python[dynamicMember: name]()
+    }
+    await client.shutdown()
+    exit(0)
+}
 if CommandLine.arguments.dropFirst().first == "embedded" {
     let client = try await Client.makeEmbedded(
         slots: 1, python: CommandLine.arguments[2], binary: CommandLine.arguments[3])

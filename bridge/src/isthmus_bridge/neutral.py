@@ -71,18 +71,20 @@ def pack(
     dependency: Callable[[Any], int | None] | None = None,
     labels: bool = True,
     bytes_max: int = sys.maxsize,
+    otherwise: Callable[[Any], Any] | None = None,
 ) -> bytes:
     """Encode `value`.
 
     `dependency` is called for each object without a neutral form of its own. It returns the number of a
     dependency, or None if the object is not one. Raises `NeutralError`, which names the type and its place,
     for example `value[0]['when']`. Without `labels`, see `neutral_tags.Labelled`, only values are written.
-    It gives up at the first list or dict behind `bytes_max`.
+    It gives up at the first list or dict behind `bytes_max`. `otherwise` is like `neutral_objects.plain`, for
+    what would be refused.
     """
     if isinstance(value, Packed):
         return value.data
     packer = _Packer(bytearray(), dependency)
-    packer.labels, packer.bytes_max = labels, bytes_max
+    packer.labels, packer.bytes_max, packer.otherwise = labels, bytes_max, otherwise
     packer.write(value, 0)
     return b"".join(packer.pieces()) if packer.large else bytes(packer.out)
 
@@ -115,6 +117,7 @@ class _Packer:
         self.aligns = False
         self.labels = True
         self.bytes_max = sys.maxsize
+        self.otherwise: Callable[[Any], Any] | None = None
 
     def pieces(self) -> list[bytes | bytearray | memoryview]:
         pieces: list[bytes | bytearray | memoryview] = []
@@ -297,7 +300,10 @@ class _Packer:
         try:
             scalar = neutral_scalars.form(value)
         except ValueError as error:
-            raise self.error(str(error)) from None
+            if self.otherwise is None or (plain := self.otherwise(value)) is neutral_tags.UNKNOWN:
+                raise self.error(str(error)) from None
+            self.write(plain, depth)
+            return
         if scalar is not None:
             marker, kind, body = scalar
             self.out += marker
@@ -311,6 +317,8 @@ class _Packer:
 
         try:
             plain = neutral_objects.plain(value)
+            if plain is neutral_tags.UNKNOWN and self.otherwise is not None:
+                plain = self.otherwise(value)
         except ValueError as error:
             raise self.error(str(error)) from None
         if plain is neutral_tags.UNKNOWN:

@@ -192,6 +192,10 @@ extension NeutralReader {
         if type == Int.self { return try decode(Int.self) as? T }
         if type == Double.self { return try decode(Double.self) as? T }
         if type == Bool.self { return try decode(Bool.self) as? T }
+        if labels["range"] != nil, type is any RangeExpression.Type {
+            // Two elements would be taken for its bounds.
+            throw failure("a range of Python is the list of its numbers: read it as [Int]")
+        }
         if type == [UInt8].self, case .bytes(let bytes) = value { return bytes.array as? T }
         if case .ndArray(let array) = value, array.shape.count == 1 {
             if type == [Double].self { return array.elements(as: Double.self) as? T }

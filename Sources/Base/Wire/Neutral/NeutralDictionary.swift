@@ -70,6 +70,8 @@ extension Dictionary: EncodableDictionary where Key: Encodable, Value: Encodable
                 .resolved(depth: path.count + 1)
             pairs.append(NeutralPair(key, value))
         }
+        // The order of a `Dictionary` differs from run to run, and that of a `dict` has a meaning.
+        if dependencies.isForHints { pairs.sort { $0.key.precedes($1.key) } }
         return .dictionary(pairs)
     }
 
@@ -157,6 +159,18 @@ extension Dictionary: DecodableDictionary where Key: Decodable, Value: Decodable
                     "the keys \(earlier.keyText) and \(form.keyText) are equal as \(Key.self): read the "
                         + "dictionary as a DynamicValue")
             }
+        }
+    }
+}
+
+extension NeutralValue {
+    /// Orders keys: integers by their values, and then all others by their texts.
+    package func precedes(_ other: NeutralValue) -> Bool {
+        switch (self, other) {
+        case (.int(let left), .int(let right)): left < right
+        case (.int, _): true
+        case (_, .int): false
+        default: (string ?? keyText) < (other.string ?? other.keyText)
         }
     }
 }

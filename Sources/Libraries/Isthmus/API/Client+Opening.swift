@@ -68,7 +68,7 @@ extension Client {
     /// ``init(configuration:)``.
     public convenience init(
         connecting address: String, keys: String? = nil, name: String = "",
-        initializer: TaskInitializer? = nil, forwardOutput: Bool = false,
+        initializer: TaskInitializer? = nil, forwardOutput: Bool? = nil,
         reconnectTimeout: Duration? = Client.unsetTimeout, lease: Duration? = nil,
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
         environment: [String: String] = [:], maxTasksPerChild: Int? = nil, renewSession: Bool = false,
@@ -125,7 +125,9 @@ extension Client.Configuration {
             maxTasks: maxTasksPerChild, packages: packages, project: project)
         return ClientSettings(
             address: address ?? "", keys: keys, name: name, initializer: initializer,
-            forwardOutput: forwardOutput ?? (address == nil && StandardStream.output.isTerminal),
+            forwardOutput: forwardOutput
+                ?? (address == nil && !isOfService && StandardStream.output.isTerminal),
+            forwardsInterpreters: forwardOutput ?? true,
             reconnectTimeout: reconnectTimeout, renewsSession: renewSession ?? false, lease: lease,
             durability: durability, shipment: shipment, logger: logger)
     }

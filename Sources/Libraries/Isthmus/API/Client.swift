@@ -208,6 +208,7 @@ public final class Client: Sendable {
     ///   them.
     public func shutdown(cancelsPending: Bool = false) async {
         if !lease.session.isDetached {
+            if !cancelsPending { await lease.awaitInterpreters() }
             await lease.session.drain(cancelsPending: cancelsPending)
         } else if cancelsPending {
             cancelAll(running: false)

@@ -52,7 +52,11 @@ extension Client {
         /// Whether to print the output of each task here when the task ends, each line prefixed with the
         /// task's name. If the terminal is too slow, some output is only in `RemoteTask.output`. nil: for an
         /// embedded cluster if standard output is a terminal, but not in an `IsthmusService`.
+        ///
+        /// The output of an interpreter is printed unless this is false.
         public var forwardOutput: Bool?
+        /// A service does not print the output of tasks unless it is asked to, even on a terminal.
+        package var isOfService = false
         /// How long to try to reach a lost scheduler before unfinished tasks end with
         /// `IsthmusError.sessionLost`; nil: no limit. If the process of an embedded cluster has ended, they
         /// end at once. The initial value is negative, and stands for 60 seconds, or 180 if the client is

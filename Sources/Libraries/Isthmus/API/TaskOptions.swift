@@ -43,6 +43,8 @@ public struct TaskOptions: Hashable, Sendable {
     var role: ActorRole?
     /// The task yields items, so it ends only if they are read.
     var isStream = false
+    /// The task is a Python interpreter, or one of its calls.
+    var isOfInterpreter = false
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(
@@ -123,6 +125,7 @@ public struct TaskOptions: Hashable, Sendable {
             fields.append(Field("actor", .string(name), matters: true))
             fields.append(Field("restarts", .unsigned(UInt64(restarts)), matters: true))
             fields.append(Field("actor_about", .string(about), matters: true))
+            if isOfInterpreter { fields.append(Field("actor_yields", .flag(true), matters: true)) }
         case .call(let actor): fields.append(Field("actor_call", .string(actor), matters: true))
         case nil: break
         }

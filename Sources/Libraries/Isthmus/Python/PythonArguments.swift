@@ -1,3 +1,5 @@
+import Logging
+import Synchronization
 import TaskModel
 import Wire
 
@@ -25,21 +27,55 @@ struct PythonArguments {
         if kind == PythonObject.self, let object = argument as? PythonObject {
             return object.neutralValue(dependencies)
         }
+        // It serves both as a sequence of numbers and as bytes, as the Swift type does.
+        if kind == [UInt8].self, let bytes = argument as? [UInt8] {
+            return built("bytearray", [.bytes(bytes)])
+        }
         guard depth < Limits.neutralDepthMax else {
             throw NeutralError("values more than \(Limits.neutralDepthMax) deep inside each other")
         }
         switch argument {
         case let slice as PythonSlice: return built("slice", try forms(slice.parts, depth))
-        case let value as any Encodable: return try NeutralValue(encoding: value, dependencies: dependencies)
+        case is PythonEllipsis: return built("ellipsis", [])
+        case let literal as PythonLiteral: return try form(literal.content, depth: depth)
+        case let spread as PythonKeywords where depth == 0: return try spreading("**", spread.mapping)
+        case let spread as PythonStarred where depth == 0: return try spreading("*", spread.iterable)
+        case let value as any Encodable where !Self.hasByteArrays(kind):
+            return try NeutralValue(encoding: value, dependencies: dependencies)
         case let pairs as any Pairs:
-            var parts: [NeutralValue] = []
+            var parts: [[NeutralValue]] = []
             for (key, value) in pairs.erased {
-                parts.append(try form((key as? AnyHashable)?.base ?? key, depth: depth + 1))
-                parts.append(try form(value, at: key, depth))
+                let name = try form((key as? AnyHashable)?.base ?? key, depth: depth + 1)
+                parts.append([name, try form(value, at: key, depth)])
             }
-            return built("dict", parts)
+            if pairs is any Unordered { parts.sort { $0[0].precedes($1[0]) } }
+            return built("dict", Array(parts.joined()))
         default: return try reflected(argument, depth)
         }
+    }
+
+    private static func hasByteArrays(_ kind: Any.Type) -> Bool {
+        kind == [UInt8].self || (kind as? any Container.Type).map { hasByteArrays($0.elementType) } == true
+    }
+
+    private func spreading(_ stars: String, _ values: Any) throws(NeutralError) -> NeutralValue {
+        built(stars, [try form(values, depth: 1), .bool(values is PythonObject)])
+    }
+
+    /// The functions that make columns or rows of the keys of their first argument, unless they were named.
+    private static let unwarned = Mutex<Set<String>>([
+        "DataFrame", "Series", "OrderedDict", "from_dict", "from_pydict", "table", "agg", "concat",
+    ])
+
+    static func warnOfOrder(_ argument: Any?, passedTo name: String) {
+        guard unwarned.withLock({ $0.contains(name) }), (argument as? any Unordered)?.count ?? 0 > 1,
+            unwarned.withLock({ $0.remove(name) }) != nil
+        else { return }
+        Logger(label: "isthmus").warning(
+            """
+            \(name) got a Swift Dictionary, which has no order, so its keys were sorted. To keep the order \
+            of a literal, write `as PythonLiteral` after it
+            """)
     }
 
     private func reflected(_ argument: Any, _ depth: Int) throws(NeutralError) -> NeutralValue {
@@ -80,14 +116,37 @@ struct PythonArguments {
     }
 }
 
-private protocol Pairs {
-    var erased: [(Any, Any)] { get }
+struct PythonEllipsis {}
+
+struct OrderedPairs: Pairs {
+    let erased: [(Any, Any?)]
 }
 
-extension Dictionary: Pairs {
-    fileprivate var erased: [(Any, Any)] { map { ($0.key, $0.value) } }
+private protocol Pairs {
+    var erased: [(Any, Any?)] { get }
+}
+
+private protocol Unordered {
+    var count: Int { get }
+}
+
+private protocol Container {
+    static var elementType: Any.Type { get }
+}
+
+extension Dictionary: Pairs, Unordered, Container {
+    fileprivate static var elementType: Any.Type { Value.self }
+    fileprivate var erased: [(Any, Any?)] { map { ($0.key, $0.value) } }
 }
 
 extension KeyValuePairs: Pairs {
-    fileprivate var erased: [(Any, Any)] { map { ($0.key, $0.value) } }
+    fileprivate var erased: [(Any, Any?)] { map { ($0.key, $0.value) } }
+}
+
+extension Array: Container {
+    fileprivate static var elementType: Any.Type { Element.self }
+}
+
+extension Optional: Container {
+    fileprivate static var elementType: Any.Type { Wrapped.self }
 }

@@ -2,7 +2,8 @@ import TaskModel
 import Wire
 
 /// One call of an interpreter. It is one task, unless Python calls a closure: that ends the task, and the
-/// closure's result is the argument of another, in which the call goes on.
+/// closure's result is the argument of another, in which the call goes on. A coroutine also ends the
+/// task if other requests wait, and its result is fetched by a later one.
 struct PythonCall: Sendable {
     /// Whether this code runs in a closure that Python waits for.
     @TaskLocal private static var isInClosure = false
@@ -13,7 +14,6 @@ struct PythonCall: Sendable {
     private var hasTurn = false
     /// The last callback that has arrived; 0 if there was none.
     private var callback = 0
-    private var thrown: (callback: Int, error: any Error)?
 
     private init(_ process: PythonProcess) {
         self.process = process
@@ -23,6 +23,8 @@ struct PythonCall: Sendable {
     nonisolated(nonsending) static func run(_ request: PythonRequest) async throws -> PythonReply {
         try Task.checkCancellation()
         var call = PythonCall(request.process)
+        if !request.isUpkeep { call.process.calls.begin(call.number) }
+        defer { if !request.isUpkeep { call.process.calls.end(call.number) } }
         do {
             let reply = try await call.converse(request)
             call.finish(hasWaited: call.callback != 0)
@@ -42,11 +44,11 @@ struct PythonCall: Sendable {
             try await takeTurn()
         }
         var reply = try await deliver(request)
-        guard reply.kind == .callback else { return reply }
+        guard reply.kind == .callback || reply.kind == .suspended else { return reply }
         let started = ContinuousClock.now - .microseconds(Int64(reply.outcome.head.ranMicroseconds))
-        while reply.kind == .callback {
-            let answer = try await answer(reply)
-            try checkTime(started, reply)
+        while reply.kind == .callback || reply.kind == .suspended {
+            let answer = try await reply.kind == .callback ? answer(reply) : resumption(of: request, started)
+            if !request.isUpkeep { try checkTime(started, reply, isCleanup: request.isCleanup) }
             do {
                 reply = try await deliver(answer)
             } catch let error as IsthmusError where error == process.end && error != .closed {
@@ -55,6 +57,27 @@ struct PythonCall: Sendable {
             }
         }
         return reply
+    }
+
+    /// Waits until the coroutine has ended or the time is up. Returns the request for its result.
+    nonisolated(nonsending) private mutating func resumption(
+        of first: PythonRequest, _ started: ContinuousClock.Instant
+    ) async throws -> PythonRequest {
+        // The call has left Python's stack.
+        finish(hasWaited: callback != 0)
+        hasTurn = false
+        let (news, options) = (process.calls.beginWaiting(number), process.callOptions)
+        process.runEventLoop()
+        let deadline = first.isCleanup ? nil : options.deadline.map { $0 - (.now - began) }
+        let left = [options.timeout.map { $0 - (.now - started) }, deadline].compactMap(\.self).min()
+        if process.end == nil { await process.lease.session.lendingSlot { await news.wait(within: left) } }
+        process.calls.endWaiting(number)
+        if !first.isCleanup { try news.result?.get() }
+        var request = PythonRequest(
+            process, verb: "resume", first.flags.intersection([.wantsValue, .isNested]))
+        request.isCleanup = first.isCleanup
+        try await request.add([number])
+        return request
     }
 
     nonisolated(nonsending) private mutating func takeTurn() async throws {
@@ -80,7 +103,7 @@ struct PythonCall: Sendable {
     /// Runs the closure that Python has called.
     nonisolated(nonsending) private mutating func answer(_ reply: PythonReply) async throws -> PythonRequest {
         let parts = reply.content.listed
-        guard parts.count == 5, let function = process.closure(try parts[1].decoded(as: Int.self)) else {
+        guard parts.count == 6, let function = process.closure(try parts[1].decoded(as: Int.self)) else {
             throw process.end ?? reply.outcome.unreadable("Python calls an unknown closure", nil, reply.entry)
         }
         callback = try parts[0].decoded(as: Int.self)
@@ -89,14 +112,19 @@ struct PythonCall: Sendable {
         }
         let names = parts[4].listed.compactMap(\.string)
         let keywords = Dictionary(zip(names, objects.suffix(names.count))) { $1 }
+        let block = PythonBlock(try parts[5].decoded(as: Int.self), of: process, isOwned: false)
+        defer { block.close() }
+        process.calls.noteCallback(in: number)
         do {
             return try await Self.$isInClosure.withValue(true) { [process] in
                 var answer = PythonRequest(process, verb: "returned", .isAnswer)
-                try await answer.add([try await function.body(objects.dropLast(names.count), keywords)])
+                try await PythonBlock.$current.withValue(block) {
+                    try await answer.add([try await function.body(objects.dropLast(names.count), keywords)])
+                }
                 return answer
             }
         } catch {
-            thrown = (callback, error)
+            process.calls.keep(error, ofCallback: callback)
             var answer = PythonRequest(process, verb: "threw", .isAnswer)
             try await answer.add(PythonFunction.told(error, number: callback))
             return answer
@@ -104,12 +132,15 @@ struct PythonCall: Sendable {
     }
 
     /// The cluster limits each task, but the limits are meant for the whole call.
-    private func checkTime(_ started: ContinuousClock.Instant, _ reply: PythonReply) throws(IsthmusError) {
+    private func checkTime(_ started: ContinuousClock.Instant, _ reply: PythonReply, isCleanup: Bool)
+        throws(IsthmusError)
+    {
         func failure(_ limit: Duration) -> TaskFailure {
-            reply.outcome.failure(of: reply.entry, detail: "with its closures, it took over \(limit.shown)")
+            reply.outcome.failure(
+                of: reply.entry, detail: "with all its waiting, it took over \(limit.shown)")
         }
         if let limit = process.callOptions.timeout, .now - started > limit { throw .timedOut(failure(limit)) }
-        if let limit = process.callOptions.deadline, .now - began > limit {
+        if !isCleanup, let limit = process.callOptions.deadline, .now - began > limit {
             throw .deadlineExceeded(failure(limit))
         }
     }
@@ -122,6 +153,7 @@ struct PythonCall: Sendable {
     /// Cleans up, and returns the error for the caller.
     private func fail(_ error: any Error, _ request: PythonRequest) async -> any Error {
         if process.hasClosures {
+            process.release([number])
             let unwound = Promise<Void>()
             Task.detached {
                 var call = self
@@ -133,14 +165,14 @@ struct PythonCall: Sendable {
                 await Task { await unwound.wait(within: Limits.pythonUnwindWait) }.value
             }
         } else {
-            // A call that was stopped too late has stored its result.
+            // A call that was stopped too late has stored its result. This also cancels a coroutine.
             process.release([number])
             finish(hasWaited: false)
         }
-        guard let thrown, case IsthmusError.python(let exception) = error,
-            exception.attributes["swift_callback"]?.int == thrown.callback
+        guard case IsthmusError.python(let exception) = error,
+            let callback = exception.attributes["swift_callback"]?.int
         else { return error }
-        return thrown.error
+        return process.calls.error(ofCallback: callback) ?? error
     }
 
     /// Python may wait for a closure of this call, even if no callback has arrived here. This ends the wait.

@@ -18,6 +18,7 @@ extension PythonObject {
     }
 
     private func submitCopy(_ codec: TaskOptions.ResultCodec, isQuiet: Bool) async throws -> TaskHandle {
+        guard attributePath.isEmpty else { return try await resolved().submitCopy(codec, isQuiet: isQuiet) }
         let process = try await owningProcess()
         if let end = process.end { throw end }
         let function = TaskFunction.python("isthmus_bridge.objects.entry:copy_of_handle")

@@ -20,12 +20,14 @@ public final class PythonFunction: Sendable {
         nonisolated(nonsending) @Sendable ([PythonObject], [String: PythonObject]) async throws -> Any?
 
     let number = PythonPlaceholder.nextNumber()
-    /// Python refuses another number of arguments, and keywords. Nil: anything is accepted.
+    /// Python refuses another number of arguments. Nil: anything is accepted.
     let parameters: Int?
+    /// Empty if the parameters are positional only.
+    let names: [String]
     let body: Body
 
-    private init(parameters: Int?, _ body: @escaping Body) {
-        self.parameters = parameters
+    private init(parameters: Int?, names: [String] = [], _ body: @escaping Body) {
+        (self.parameters, self.names) = (parameters, names)
         self.body = body
     }
 
@@ -67,6 +69,59 @@ public final class PythonFunction: Sendable {
         _ body: @escaping @Sendable (First, Second) async throws -> sending Result
     ) {
         self.init(parameters: 2) { all, _ in try await body(all[0].value(), all[1].value()) }
+    }
+
+    /// A function of three objects.
+    public convenience init<Result>(
+        _ body: @escaping @Sendable (PythonObject, PythonObject, PythonObject) async throws -> sending Result
+    ) {
+        self.init(parameters: 3) { all, _ in try await body(all[0], all[1], all[2]) }
+    }
+
+    /// A function of four objects.
+    public convenience init<Result>(
+        _ body:
+            @escaping @Sendable (PythonObject, PythonObject, PythonObject, PythonObject) async throws ->
+            sending Result
+    ) {
+        self.init(parameters: 4) { all, _ in try await body(all[0], all[1], all[2], all[3]) }
+    }
+
+    /// A function of any number of parameters, each of which is a `PythonObject` or a `Decodable` value.
+    @_disfavoredOverload
+    public convenience init<First: Sendable, Second: Sendable, each Other: Sendable, Result>(
+        _ body: @escaping @Sendable (First, Second, repeat each Other) async throws -> sending Result
+    ) {
+        var count = 2
+        for _ in repeat (each Other).self { count += 1 }
+        self.init(parameters: count) { all, _ in
+            var rest = all[...]
+            let first = try await Self.read(rest.removeFirst(), as: First.self)
+            let second = try await Self.read(rest.removeFirst(), as: Second.self)
+            let others = (repeat try await Self.read(rest.removeFirst(), as: (each Other).self))
+            return try await body(first, second, repeat each others)
+        }
+    }
+
+    nonisolated(nonsending) private static func read<Value: Sendable>(
+        _ object: PythonObject, as type: Value.Type
+    ) async throws -> Value {
+        if type == PythonObject?.self, try await object.isNone(), let none = PythonObject?.none as? Value {
+            return none
+        }
+        if let object = object as? Value { return object }
+        guard let decodable = type as? any Decodable.Type,
+            let value = try await object.value(as: decodable) as? Value
+        else {
+            throw IsthmusError.invalidOptions(
+                "a closure cannot take a \(type): make that Decodable, or take a PythonObject")
+        }
+        return value
+    }
+
+    /// This function with names for its parameters, so that Python can pass them as keywords.
+    public func withParameters(_ names: String...) -> PythonFunction {
+        PythonFunction(parameters: parameters ?? names.count, names: names, body)
     }
 
     /// The argument from which `isthmus_bridge.objects.thrown` makes an exception.

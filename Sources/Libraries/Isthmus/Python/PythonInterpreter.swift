@@ -7,8 +7,8 @@ import Synchronization
 ///     try await model.fit(x, y)
 ///
 /// Its members are Python's built-in names, such as `python.len`, and those that `python.exec` has defined.
-/// The process starts on first use, and runs one call at a time. If it has ended, the next use of the
-/// interpreter starts another one, and the handles of the old one throw.
+/// The process starts on first use, and runs one call at a time, except while coroutines wait. If it has
+/// ended, the next use of the interpreter starts another one, and the handles of the old one throw.
 @dynamicMemberLookup
 public final class PythonInterpreter: Sendable {
     /// Not the client, which keeps its interpreter.
@@ -29,14 +29,37 @@ public final class PythonInterpreter: Sendable {
         try await PythonObject(root: .names(self)).perform(.verb("import_module"), [module]).object()
     }
 
-    /// A built-in name, or one that `exec` has defined. It is looked up when it is used.
+    /// A built-in name, or one that `exec` has defined.
     public subscript(dynamicMember name: String) -> PythonObject {
-        PythonObject(root: .names(self), attributePath: [name])
+        PythonObject(root: .names(self))[attribute: name]
     }
 
     /// Sends a value to the interpreter once, as if it were an argument, and returns its handle.
+    @_disfavoredOverload
     nonisolated(nonsending) public func makeObject(_ value: Any?) async throws -> PythonObject {
         try await PythonObject(root: .names(self)).perform(.verb("same"), [value]).object()
+    }
+
+    /// Sends a literal to the interpreter once, and returns its handle.
+    nonisolated(nonsending) public func makeObject(_ value: PythonLiteral) async throws -> PythonObject {
+        try await makeObject(value.content)
+    }
+
+    /// Python's `class name(bases):`. A `PythonFunction` among the members is a method, which gets `self`
+    /// first.
+    nonisolated(nonsending) public func makeClass(
+        _ name: String, bases: [PythonObject] = [], members: KeyValuePairs<String, Any?>
+    ) async throws -> PythonObject {
+        try await PythonObject(root: .names(self)).perform(.verb("make_class"), [name, bases, members])
+            .object()
+    }
+
+    /// Runs `body` like that of an `async def`: its calls are in one asyncio task, and see a running loop.
+    @discardableResult
+    nonisolated(nonsending) public func withEventLoop<Result>(
+        _ body: nonisolated(nonsending) () async throws -> Result
+    ) async throws -> Result {
+        try await self.import("contextlib").callAttribute("AsyncExitStack").with { _ in try await body() }
     }
 
     /// Ends the process at once, with its objects and its running call. Without this, it ends with the
@@ -48,6 +71,12 @@ public final class PythonInterpreter: Sendable {
             await start.wait()
             if case .success(let process)? = start.result { await process.close() }
         }.value
+    }
+
+    /// Nil if no process is known to be alive.
+    var startedProcess: PythonProcess? {
+        guard case .success(let process)? = latestStart.withLock({ $0 })?.result else { return nil }
+        return process.end == nil ? process : nil
     }
 
     /// The process, which is started if none is known to be alive.

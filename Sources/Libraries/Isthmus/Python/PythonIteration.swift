@@ -1,8 +1,20 @@
+import TaskModel
+import Wire
+
 extension PythonObject: AsyncSequence {
-    /// Takes the elements of an iterable or an asynchronous iterable, each when it is asked for.
+    /// Takes the elements of an iterable or an asynchronous iterable.
+    ///
+    /// A built-in collection is read ahead. If another call may have changed it, the rest is read again.
     public struct AsyncIterator: AsyncIteratorProtocol {
-        fileprivate var iterable: PythonObject?
-        fileprivate var iterator: PythonObject?
+        private var iterable: PythonObject?
+        private var iterator: PythonObject?
+        /// In reverse order.
+        private var ahead: [PythonObject] = []
+        /// The epoch in which `ahead` is right; nil if the collection cannot change.
+        private var epoch: Int?
+        private var taken = 0
+
+        fileprivate init(iterable: PythonObject) { self.iterable = iterable }
 
         /// The next element; nil after the last one, and after an error.
         public mutating func next() async throws -> PythonObject? {
@@ -10,10 +22,38 @@ extension PythonObject: AsyncSequence {
                 iterator = try await iterable.perform(.verb("iterate"), [iterable]).object()
             }
             guard let current = iterator.take() else { return nil }
-            let reply = try await current.perform(.verb("advance"), [current])
-            if reply.kind == .exhausted { return nil }
-            iterator = current
-            return try reply.object()
+            try Task.checkCancellation()
+            let process = try await current.owningProcess()
+            let isStale = epoch != nil && epoch != process.calls.epoch
+            if ahead.isEmpty || isStale { try await read(current, process, isStale: isStale) }
+            guard let element = ahead.popLast() else { return nil }
+            (iterator, taken) = (current, taken + 1)
+            return element
+        }
+
+        private mutating func read(_ source: PythonObject, _ process: PythonProcess, isStale: Bool)
+            async throws
+        {
+            let sizes = Limits.pythonReadAhead
+            let count = isStale ? 1 : Swift.min(Swift.max(4 * taken, sizes.lowerBound), sizes.upperBound)
+            let first = process.nextNumber(count: count)
+            // The beginning and the end of this call count, and no other.
+            let expected = process.calls.epoch + 2
+            ahead = []
+            do {
+                let reply = try await source.perform(
+                    .verb("read"), [source, taken, first, count], [], .wantsValue)
+                let parts = reply.content.listed
+                (epoch, taken) = (parts.first == .bool(true) ? nil : expected, 0)
+                for (number, part) in zip(first..., parts.dropFirst().map(\.listed)) where !part.isEmpty {
+                    let copy = part.count > 1 ? (part[1], expected) : nil
+                    ahead.append(PythonReference(process, number, form: part[0], copy: copy).object)
+                }
+                ahead.reverse()
+            } catch {
+                process.release(Array(first..<first + count))
+                throw error
+            }
         }
     }
 

@@ -5,11 +5,20 @@ extension Limits {
     /// trip, so a busy program sends few tasks that only release.
     static let pythonReleaseDelay = Duration.milliseconds(20)
     /// The longest pause before an idle interpreter is asked whether one of its threads calls a closure.
-    /// Each question is a task.
+    /// Each question is a task. A task that runs its event loop also takes at most this long.
     static let pythonPollPauseMax = Duration.milliseconds(320)
     /// How long a stopped call with closures waits until Python has left it. That takes a round trip, unless
     /// another call is in the way.
     static let pythonUnwindWait = Duration.milliseconds(500)
+    /// How often a long call is asked for its output. Workers report that four times a second.
+    static let pythonOutputInterval = Duration.milliseconds(100)
+    /// The output of one call that is kept until it is printed, for each stream: some 200,000 lines.
+    static let pythonOutputBytesMax = 16 << 20
+    /// The errors of closures that are kept while calls are open. An older one comes back as `SwiftError`.
+    static let pythonThrownKeptMax = 1_024
+    /// The elements that a loop reads at first, and at most. Reading the first few costs less than a round
+    /// trip.
+    static let pythonReadAhead = 32...1_024
     /// The handles of one unpacking, whose numbers are reserved before the length is known.
     static let unpackedObjectsMax = 65_536
 }

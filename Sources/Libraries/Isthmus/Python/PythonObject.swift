@@ -24,37 +24,73 @@ public struct PythonObject: Sendable {
     let pathRoot: Root
     /// The attributes that lead from the root to the object.
     let attributePath: [String]
+    /// Nil without a path, and for a name of an interpreter that had no process yet.
+    private(set) var attributeLookup: PythonLookup?
+    var keepsCoroutines = false
 
     init(root: Root, attributePath: [String] = []) {
         pathRoot = root
         self.attributePath = attributePath
     }
 
-    /// An attribute. It is looked up each time that it is used, so that calling a method takes one round
-    /// trip; `resolved()` looks it up now.
+    /// An attribute, as it is now. It costs no round trip, so an exception is thrown only when it is used.
     public subscript(dynamicMember name: String) -> PythonObject { self[attribute: name] }
 
     /// An attribute whose name is computed, or is taken by a Swift member: `color[attribute: "value"]`.
     public subscript(attribute name: String) -> PythonObject {
-        PythonObject(root: pathRoot, attributePath: attributePath + [name])
+        var attribute = PythonObject(root: pathRoot, attributePath: attributePath + [name])
+        let process =
+            switch pathRoot {
+            case .names(let interpreter):
+                attributePath.isEmpty ? interpreter.startedProcess : attributeLookup?.process
+            case .object(let reference): Optional(reference.process)
+            }
+        attribute.attributeLookup = process.map { PythonLookup(name, of: self, in: $0) }
+        return attribute
     }
 
-    /// The object that this attribute refers to now, whatever is assigned to the attribute later.
+    /// Waits until this attribute is read, and throws if that has raised an exception.
     nonisolated(nonsending) public func resolved() async throws -> PythonObject {
         attributePath.isEmpty ? self : try await perform(.verb("same"), [self]).object()
     }
 
     /// Calls the object. Arguments are built from its type hints, and a coroutine is awaited.
-    @discardableResult
+    @discardableResult @_disfavoredOverload
     nonisolated(nonsending) public func dynamicallyCall(
         withKeywordArguments all: KeyValuePairs<String, Any?>
     ) async throws -> PythonObject {
-        var arguments: [Any?] = []
-        var keywords: [(String, Any?)] = []
+        try await performCall(Array(all))
+    }
+
+    /// Calls the object with literals only. Dictionaries keep their order.
+    @discardableResult
+    nonisolated(nonsending) public func dynamicallyCall(
+        withKeywordArguments all: KeyValuePairs<String, PythonLiteral>
+    ) async throws -> PythonObject {
+        try await performCall(all.map { ($0, $1.content) })
+    }
+
+    nonisolated(nonsending) func performCall(
+        _ all: [(key: String, value: Any?)], _ given: PythonRequest.Flags = []
+    ) async throws -> PythonObject {
+        var (arguments, keywords, flags) = ([Any?](), [(String, Any?)](), given)
         for (name, argument) in all {
-            if name.isEmpty { arguments.append(argument) } else { keywords.append((name, argument)) }
+            if !name.isEmpty {
+                keywords.append((name, argument))
+            } else if let argument, type(of: argument) == PythonKeywords.self {
+                // Python replaces it, so that the keywords keep their order.
+                keywords.append(("**\(keywords.count)", argument))
+            } else {
+                arguments.append(argument)
+            }
         }
-        return try await perform(.call, arguments, keywords).object()
+        if keepsCoroutines {
+            flags.insert(.keepsCoroutine)
+        } else if PythonCoroutineTaker.isEvaluating {
+            flags.insert([.keepsCoroutine, .isForTaker])
+        }
+        if let name = attributePath.last { PythonArguments.warnOfOrder(all.first?.value, passedTo: name) }
+        return try await perform(.call, arguments, keywords, flags).object()
     }
 
     /// Calls an attribute, for code that computes its name or its arguments.
@@ -80,12 +116,19 @@ public struct PythonObject: Sendable {
         as type: Value.Type = Value.self
     ) async throws -> Value {
         // One that does not fit is asked for again, because the error names a task.
-        if let smallValue, let value = try? smallValue.decoded(as: type) { return value }
+        if let known = smallValue ?? valueReadAhead, let value = try? known.decoded(as: type) { return value }
         return try await perform(.verb("same"), [self], [], type == NoValue.self ? [] : .wantsValue).value()
     }
 
     var smallValue: NeutralValue? {
         if attributePath.isEmpty, case .object(let reference) = pathRoot { reference.small } else { nil }
+    }
+
+    private var valueReadAhead: NeutralValue? {
+        guard attributePath.isEmpty, case .object(let reference) = pathRoot, let copy = reference.copy else {
+            return nil
+        }
+        return copy.epoch == reference.process.calls.epoch ? copy.value : nil
     }
 
     /// What the interpreter is asked to call.
@@ -128,6 +171,14 @@ public struct PythonObject: Sendable {
     var rootNumber: Int {
         if case .object(let reference) = pathRoot { reference.number } else { PythonReference.names }
     }
+
+    var rootSummary: String { if case .object(let reference) = pathRoot { reference.summary } else { "" } }
+
+    /// The entry from which this process finds the object, and the attributes that lead there.
+    func entryAndPath(in process: PythonProcess) -> (Int, [String]) {
+        if let attributeLookup, attributeLookup.process === process { return (attributeLookup.number, []) }
+        return (rootNumber, attributePath)
+    }
 }
 
 extension PythonObject: CustomDebugStringConvertible {
@@ -136,7 +187,7 @@ extension PythonObject: CustomDebugStringConvertible {
         if let smallValue, let value = try? DynamicValue(smallValue) {
             return value == .null ? "None" : value.description
         }
-        let root = rootNumber == PythonReference.names ? "python" : "<Python object \(rootNumber)>"
+        let root = rootNumber == PythonReference.names ? "python" : "<\(rootSummary)>"
         return ([root] + attributePath).joined(separator: ".")
     }
 }
@@ -155,10 +206,15 @@ final class PythonReference: Sendable {
     let number: Int
     /// The value of an object that is small and cannot change.
     let small: NeutralValue?
+    /// The name of its type, and what else Python can tell without running the object's code.
+    let summary: String
+    /// The value of an element of a loop, which holds until the next call.
+    let copy: (value: NeutralValue, epoch: Int)?
 
-    /// - Parameter form: the small value, or a list for any other object.
-    init(_ process: PythonProcess, _ number: Int, form: NeutralValue) {
-        self.process = process
+    /// - Parameter form: the small value, or a list with the summary of any other object.
+    init(_ process: PythonProcess, _ number: Int, form: NeutralValue, copy: (NeutralValue, Int)? = nil) {
+        (self.process, self.copy) = (process, copy)
+        summary = form.listed.first?.string ?? "Python object"
         self.number = Self.constants.firstIndex(of: form).map { Self.firstConstant + $0 } ?? number
         small = if case .array = form { nil } else { form }
     }

@@ -31,7 +31,7 @@ extension PythonObject {
         try await applyOperator(operation.rawValue, [self, right])
     }
 
-    nonisolated(nonsending) private func applyOperator(
+    nonisolated(nonsending) func applyOperator(
         _ name: String, _ operands: [Any?]
     ) async throws -> PythonObject {
         try await perform(.verb("apply"), [name] + operands).object()
@@ -122,5 +122,105 @@ extension PythonObject {
     /// Python's `/`, with a Swift number on the left.
     public static func / (left: any Numeric & Sendable, right: Self) async throws -> Self {
         try await right.applyOperator("truediv", [left, right])
+    }
+
+    /// Python's `%`.
+    public static func % (left: Self, right: any Sendable) async throws -> Self {
+        try await left.applyOperator("mod", [left, right])
+    }
+
+    /// Python's `%`, with a Swift number on the left.
+    public static func % (left: any Numeric & Sendable, right: Self) async throws -> Self {
+        try await right.applyOperator("mod", [left, right])
+    }
+
+    /// Python's `&`.
+    public static func & (left: Self, right: any Sendable) async throws -> Self {
+        try await left.applyOperator("and_", [left, right])
+    }
+
+    /// Python's `&`, with a Swift number on the left.
+    public static func & (left: any Numeric & Sendable, right: Self) async throws -> Self {
+        try await right.applyOperator("and_", [left, right])
+    }
+
+    /// Python's `|`.
+    public static func | (left: Self, right: any Sendable) async throws -> Self {
+        try await left.applyOperator("or_", [left, right])
+    }
+
+    /// Python's `|`, with a Swift number on the left.
+    public static func | (left: any Numeric & Sendable, right: Self) async throws -> Self {
+        try await right.applyOperator("or_", [left, right])
+    }
+
+    /// Python's `^`.
+    public static func ^ (left: Self, right: any Sendable) async throws -> Self {
+        try await left.applyOperator("xor", [left, right])
+    }
+
+    /// Python's `^`, with a Swift number on the left.
+    public static func ^ (left: any Numeric & Sendable, right: Self) async throws -> Self {
+        try await right.applyOperator("xor", [left, right])
+    }
+
+    /// Python's `<<`.
+    public static func << (left: Self, right: any Sendable) async throws -> Self {
+        try await left.applyOperator("lshift", [left, right])
+    }
+
+    /// Python's `>>`.
+    public static func >> (left: Self, right: any Sendable) async throws -> Self {
+        try await left.applyOperator("rshift", [left, right])
+    }
+
+    /// Python's `+=`, which changes a mutable object in place.
+    public static func += (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("iadd", [left, right])
+    }
+
+    /// Python's `-=`, which changes a mutable object in place.
+    public static func -= (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("isub", [left, right])
+    }
+
+    /// Python's `*=`, which changes a mutable object in place.
+    public static func *= (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("imul", [left, right])
+    }
+
+    /// Python's `/=`, which changes a mutable object in place.
+    public static func /= (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("itruediv", [left, right])
+    }
+
+    /// Python's `%=`, which changes a mutable object in place.
+    public static func %= (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("imod", [left, right])
+    }
+
+    /// Python's `&=`, which changes a mutable object in place.
+    public static func &= (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("iand", [left, right])
+    }
+
+    /// Python's `|=`, which changes a mutable object in place.
+    public static func |= (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("ior", [left, right])
+    }
+
+    /// Python's `^=`, which changes a mutable object in place.
+    public static func ^= (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("ixor", [left, right])
+    }
+
+    /// Python's `<<=`, which changes a mutable object in place.
+    public static func <<= (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("ilshift", [left, right])
+    }
+
+    /// Python's `>>=`, which changes a mutable object in place.
+    public static func >>= (left: inout Self, right: any Sendable) async throws {
+        left = try await left.applyOperator("irshift", [left, right])
     }
 }

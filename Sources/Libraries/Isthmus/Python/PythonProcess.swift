@@ -17,18 +17,24 @@ final class PythonProcess: Sendable {
         var released: [Int] = []
         var closures: [Int: Closure] = [:]
         var isTidying = false
-        /// Whether Python may have dropped a closure since it was last asked.
-        var mayHaveDropped = false
+        /// Whether Python may have dropped a closure or got work for its event loop since it was last asked.
+        var mayHaveChanged = false
+        /// Ends the pause before it is asked.
+        var alarm = Promise<Void>()
     }
 
     let lease: SessionLease
     let callOptions: TaskOptions
     let turns = PythonTurns()
+    let calls = PythonOpenCalls()
+    let lookups = UnsentLookups()
+    private let endpoint: ServiceEndpoint
+    private let output: PythonOutput
     private let host: TaskHandle
     private let numbers = Atomic(PythonReference.firstFree)
     private let state = Mutex(State())
 
-    private static let entry = TaskFunction.python("isthmus_bridge.objects.entry:call")
+    private static let entry = TaskFunction.python("isthmus_bridge.objects.entry:request")
 
     init(_ lease: SessionLease, _ options: TaskOptions) async throws {
         if let problem = options.problem { throw IsthmusError.invalidOptions(problem) }
@@ -48,15 +54,20 @@ final class PythonProcess: Sendable {
             resources: options.resources, placement: options.placement, grace: options.grace)
         var ofHost = try actor.ofHost(ActorAbout(constructor, repeatsCalls: false), in: lease.session)
         (ofHost.name, ofHost.priority) = (options.name ?? ofHost.name, options.priority)
+        ofHost.isOfInterpreter = true
         var encoder = CallEncoder(constructor)
+        try encoder.append(Limits.pythonOutputBytesMax)
         host = try await lease.submitHost(constructor, try encoder.finish(), ofHost)
         var ofCalls = TaskOptions(
             timeout: options.timeout, deadline: options.deadline, grace: options.grace, isIdempotent: false,
             priority: options.priority, name: ofHost.name)
         ofCalls.role = .call(actor: host.entry.id.description)
+        ofCalls.isOfInterpreter = true
+        endpoint = ServiceEndpoint(lease.session, "actors", host.entry.id.description, isOfTasks: false)
+        output = PythonOutput(endpoint)
         (self.lease, callOptions) = (lease, ofCalls)
-        let end: @Sendable () -> Void = { [weak self] in self?.kill() }
-        lease.interpreters.withLock { $0[host.entry.id] = end }
+        let living: @Sendable () -> PythonProcess? = { [weak self] in self }
+        lease.interpreters.withLock { $0[host.entry.id] = living }
     }
 
     deinit {
@@ -64,19 +75,28 @@ final class PythonProcess: Sendable {
         kill()
     }
 
-    private func kill() {
+    func kill() {
         guard end == nil else { return }
         ended(with: .closed)
         _ = try? endpoint.post("kill", [:], kind: .awaited) { _ in }
     }
 
     private var id: String { host.entry.id.description }
-    private var endpoint: ServiceEndpoint { ServiceEndpoint(lease.session, "actors", id, isOfTasks: false) }
 
     /// The error of all further calls; nil while the process is not known to have ended.
     var end: IsthmusError? { state.withLock { $0.end } }
 
-    func nextNumber() -> Int { numbers.add(1, ordering: .relaxed).oldValue }
+    func nextNumber(count: Int = 1) -> Int { numbers.add(count, ordering: .relaxed).oldValue }
+
+    /// Waits for the present calls, and frees the dropped objects, which may have something to write or to
+    /// say.
+    func drain() async {
+        await calls.awaitEnd()
+        guard state.withLock({ $0.isTidying }) else { return }
+        var request = PythonRequest(self, verb: "same", .isNested)
+        try? await request.add([nil])
+        _ = try? await PythonCall.run(request)
+    }
 
     func close() async {
         ended("it was closed")
@@ -97,6 +117,7 @@ final class PythonProcess: Sendable {
         // The closures are dropped outside the lock, because they may hold handles.
         let before = state.withLock { exchange(&$0, with: State(end: $0.end ?? error)) }
         turns.change()
+        calls.wake()
         return before.end ?? error
     }
 
@@ -107,21 +128,38 @@ final class PythonProcess: Sendable {
             return exchange(&state.released, with: [])
         }
         defer {
-            if !request.isCleanup { release([]) }
+            if !request.isUpkeep, !request.flags.contains(.isAnswer) || !request.isCleanup { release([]) }
             withExtendedLifetime(request) {}
         }
         var options = callOptions
         if request.isCleanup { options.deadline = nil }
+        if request.isUpkeep { options.timeout? += Limits.pythonPollPauseMax }
+        var taken: [UnsentLookups.Entry] = []
         do {
-            let task = try await lease.session.submit(
-                Self.entry, options, try request.encoding(number: number, released: released),
-                dependencies: request.tasks, lease: lease)
-            switch await task.value() {
-            case .outcome(let outcome): return try PythonReply(outcome, task.entry, self, number: number)
+            let task: TaskHandle
+            do {
+                // Other requests take them along too until this one has its place in the order.
+                let all = lookups.all(and: request.lookups)
+                task = try await lease.session.submit(
+                    Self.entry, options,
+                    try request.encoding(number: number, released: released, lookups: all),
+                    dependencies: request.tasks, lease: lease)
+                lookups.remove(all.map(\.number))
+                taken = all.map(UnsentLookups.Entry.init)
+            }
+            output.begin(task.entry)
+            let end = await task.value()
+            await output.end(task.entry)
+            switch end {
+            case .outcome(let outcome):
+                let reply = try PythonReply(outcome, task.entry, self, number: number)
+                if reply.kind == .later { lookups.add(taken) }
+                return reply
             case .failed(let error): throw error
             case .interrupted: throw CancellationError()
             }
         } catch {
+            lookups.add(taken)
             throw noting(error, released)
         }
     }
@@ -138,7 +176,7 @@ final class PythonProcess: Sendable {
     }
 }
 
-// MARK: Freeing objects and closures
+// MARK: Freeing objects and closures, and running the event loop
 
 extension PythonProcess {
     /// Keeps a closure known while a request contains it, although Python may not have it yet.
@@ -172,19 +210,26 @@ extension PythonProcess {
     /// Frees objects with the next request, or soon. Python is then also asked which closures it still has.
     func release(_ numbers: [Int]) {
         let begins = state.withLock { state in
-            guard state.end == nil, !numbers.isEmpty || !state.closures.isEmpty else { return false }
+            guard state.end == nil else { return false }
             state.released += numbers
-            state.mayHaveDropped = !state.closures.isEmpty
+            state.mayHaveChanged = true
             return !exchange(&state.isTidying, with: true)
         }
         guard begins else { return }
         Task.detached { [weak self] in
             var pause: Duration? = Limits.pythonReleaseDelay
             while let current = pause {
-                try? await Task.sleep(for: current)
+                let alarm = self?.state.withLock { $0.alarm }
+                await alarm?.wait(within: current)
                 pause = await self?.tidy(after: current)
             }
         }
+    }
+
+    /// A call waits for its coroutine, so the next pause is left out.
+    func runEventLoop() {
+        release([])
+        state.withLock { $0.alarm }.resolve(.success(()))
     }
 
     private struct Tidied: Decodable {
@@ -192,31 +237,46 @@ extension PythonProcess {
         /// Whether Python has threads that could call a closure, and whether one has just done so.
         let threads: Bool
         let served: Bool
+        /// The calls whose coroutines have ended.
+        let ended: [Int]
+        let loop: EventLoop
+    }
+
+    private enum EventLoop: String, Decodable {
+        case idle, busy
+        /// It has made way for other requests, or waits for a closure.
+        case interrupted, blocked
     }
 
     /// Returns the pause before the next time; nil if nothing is left to do.
     private func tidy(after pause: Duration) async -> Duration? {
         let idle = state.withLock { state -> [Int: Int]? in
-            state.isTidying = exchange(&state.mayHaveDropped, with: false) || !state.released.isEmpty
+            state.isTidying = exchange(&state.mayHaveChanged, with: false) || !state.released.isEmpty
             guard state.isTidying else { return nil }
+            state.alarm = Promise()
             return state.closures.compactMapValues { $0.begun == $0.ended ? $0.begun : nil }
         }
         guard let idle else { return nil }
         var request = PythonRequest(self, verb: "tidy", [.wantsValue, .isNested])
         request.isCleanup = true
         do {
-            try await request.add([Array(idle.keys)])
+            try await request.add([Array(idle.keys), Limits.pythonPollPauseMax / .seconds(1)])
             let tidied: Tidied = try await PythonCall.run(request).value()
+            calls.wake(tidied.ended)
             // Returned, so that they are dropped outside the lock.
             _ = state.withLock { state -> [Closure] in
-                if tidied.threads || tidied.served { state.mayHaveDropped = true }
+                if tidied.threads || tidied.served || tidied.loop != .idle { state.mayHaveChanged = true }
                 let unused = tidied.dropped.filter { state.closures[$0]?.begun == idle[$0] }
                 return unused.compactMap { state.closures.removeValue(forKey: $0) }
             }
-            if tidied.served { return .zero }
+            if tidied.served || tidied.loop == .busy { return .zero }
+            if tidied.loop == .interrupted, calls.areWaiting { return .zero }
             let longer = min(max(pause * 2, Limits.pythonReleaseDelay), Limits.pythonPollPauseMax)
-            return tidied.threads ? longer : Limits.pythonReleaseDelay
+            return tidied.threads && tidied.loop == .idle ? longer : Limits.pythonReleaseDelay
         } catch {
+            // `cancelAll` means the calls that wait, too.
+            if case IsthmusError.cancelled = error { calls.wake(with: .failure(error)) } else { calls.wake() }
+            state.withLock { $0.mayHaveChanged = $0.end == nil }
             let isLost = lease.session.isOver || lease.session.id != host.entry.id.session
             return isLost ? nil : Limits.pythonPollPauseMax
         }

@@ -8,6 +8,8 @@ struct PythonReply: Sendable {
         case callback
         /// Nothing was done. The request can be sent again when a call that waits for a closure has ended.
         case later
+        /// The coroutine of the call goes on, but has made way for other requests.
+        case suspended
     }
 
     let kind: Kind
@@ -21,7 +23,7 @@ struct PythonReply: Sendable {
         let form = try outcome.neutralValue(of: entry)
         (self.outcome, self.entry) = (outcome, entry)
         let parts = form.listed
-        if parts.isEmpty {
+        if parts.count < 2 {
             (kind, content, reference) = (.object, form, PythonReference(process, number, form: form))
         } else if parts.count == 2, let kind = Kind(rawValue: try parts[0].decoded(as: Int.self)) {
             (self.kind, content, reference) = (kind, parts[1], nil)

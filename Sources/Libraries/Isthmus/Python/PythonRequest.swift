@@ -14,6 +14,13 @@ struct PythonRequest: Sendable {
         static let isNested = Flags(rawValue: 4)
         /// It continues a call that waits for a closure.
         static let isAnswer = Flags(rawValue: 8)
+        /// It comes from the Swift task that has entered its block.
+        static let ownsBlock = Flags(rawValue: 16)
+        /// A coroutine is the result, and is not awaited.
+        static let keepsCoroutine = Flags(rawValue: 32)
+        /// Only a request with `takesCoroutines` may use that coroutine; see `PythonCoroutineTaker`.
+        static let isForTaker = Flags(rawValue: 64)
+        static let takesCoroutines = Flags(rawValue: 128)
     }
 
     /// What a placeholder has become.
@@ -27,6 +34,7 @@ struct PythonRequest: Sendable {
     var flags: Flags
     /// Whether it cleans up. Then it has no deadline, which could pass behind a long call.
     var isCleanup = false
+    private let block: Int
     private let target: Int
     private let path: [String]
     private var positional: [NeutralValue] = []
@@ -37,13 +45,23 @@ struct PythonRequest: Sendable {
     private var objects: [PythonObject] = []
 
     init(_ process: PythonProcess, calling object: PythonObject, _ flags: Flags) {
-        (self.process, self.flags, target, path) = (process, flags, object.rootNumber, object.attributePath)
+        self.init(process, object.entryAndPath(in: process), flags)
         objects = [object]
     }
 
     init(_ process: PythonProcess, verb: String, _ flags: Flags) {
-        (self.process, self.flags, target, path) = (process, flags, PythonReference.verbs, [verb])
+        self.init(process, (PythonReference.verbs, [verb]), flags)
     }
+
+    private init(_ process: PythonProcess, _ function: (Int, [String]), _ flags: Flags) {
+        let inside = PythonBlock.innermost(of: process)
+        (self.process, block, (target, path)) = (process, inside?.number ?? 0, function)
+        self.flags = inside?.isOfCurrentTask == true ? flags.union(.ownsBlock) : flags
+    }
+
+    /// Whether the process has made it for its own upkeep, and no caller waits for it.
+    var isUpkeep: Bool { target == PythonReference.verbs && path == ["tidy"] }
+    var lookups: [PythonLookup] { objects.compactMap(\.attributeLookup).filter { $0.process === process } }
 
     /// Encodes the arguments, and waits for the tasks among them.
     nonisolated(nonsending) mutating func add(
@@ -86,12 +104,13 @@ struct PythonRequest: Sendable {
         case .function(let function):
             closures.append(PythonProcess.ClosureUse(function, process))
             let parameters = function.parameters.map { NeutralValue($0) } ?? .null
-            return .recipe("closure", [NeutralValue(function.number), parameters])
+            let names = NeutralValue.array(function.names.map { .string($0) })
+            return .recipe("closure", [NeutralValue(function.number), parameters, names])
         case .object(let object), .instance(let object):
             if try await object.owningProcess() === process {
                 objects.append(object)
-                let path = object.attributePath.map { NeutralValue.string($0) }
-                return .recipe("object", [NeutralValue(object.rootNumber)] + path)
+                let (entry, path) = object.entryAndPath(in: process)
+                return .recipe("object", [NeutralValue(entry)] + path.map { .string($0) })
             }
             if case .instance = content {
                 throw IsthmusError.argumentNotEncodable(
@@ -109,13 +128,17 @@ struct PythonRequest: Sendable {
     }
 
     /// - Parameter number: names the call, and the entry of its result.
-    func encoding(number: Int, released: [Int]) throws(IsthmusError) -> NeutralEncoding {
+    func encoding(number: Int, released: [Int], lookups: [PythonLookup]) throws(IsthmusError)
+        -> NeutralEncoding
+    {
         // Python reads one string of bytes faster than several numbers.
         var head = ByteWriter()
-        for word in [number, flags.rawValue, target] + released {
+        let reads = lookups.flatMap { [$0.number, $0.owner.entryAndPath(in: process).0, $0.block] }
+        for word in [number, flags.rawValue, target, block, lookups.count] + reads + released {
             head.uint64(UInt64(truncatingIfNeeded: word))
         }
-        let names: NeutralValue = path.count == 1 ? .string(path[0]) : .array(path.map { .string($0) })
+        let all = (lookups.map(\.name) + path).map { NeutralValue.string($0) }
+        let names = all.count == 1 ? all[0] : .array(all)
         let call = NeutralValue.call([.bytes(head.bytes), names] + positional, named)
         do {
             return try NeutralEncoding(payload: call)

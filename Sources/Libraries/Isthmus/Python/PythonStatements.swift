@@ -10,7 +10,44 @@ extension PythonObject {
         get async throws { try await perform(.verb("get_item"), [self] + Self.keys(indices)).object() }
     }
 
+    /// `object[..., rest]`
+    public subscript(_: UnboundedRange, rest: (any Sendable)?...) -> PythonObject {
+        get async throws {
+            try await perform(.verb("get_item"), Self.keys([self, PythonEllipsis()] + rest)).object()
+        }
+    }
+
+    /// `object[first, ..., rest]`
+    public subscript(first: (any Sendable)?, _: UnboundedRange, rest: (any Sendable)?...) -> PythonObject {
+        get async throws {
+            try await perform(.verb("get_item"), Self.keys([self, first, PythonEllipsis()] + rest)).object()
+        }
+    }
+
+    /// `object[first, second, ..., rest]`
+    public subscript(first: (any Sendable)?, second: (any Sendable)?, _: UnboundedRange,
+        rest: (any Sendable)?...
+    ) -> PythonObject {
+        get async throws {
+            try await perform(.verb("get_item"), Self.keys([self, first, second, PythonEllipsis()] + rest))
+                .object()
+        }
+    }
+
+    /// `object[...] = value`
+    nonisolated(nonsending) public func setItem(_: UnboundedRange, _ rest: Any?..., to value: Any?)
+        async throws
+    {
+        _ = try await perform(.verb("set_item"), [self, value, PythonEllipsis()] + Self.keys(rest))
+    }
+
+    /// `object[index] = literal`
+    nonisolated(nonsending) public func setItem(_ index: Any?, to value: PythonLiteral) async throws {
+        try await setItem(index, to: value.content)
+    }
+
     /// `object[index] = value`
+    @_disfavoredOverload
     nonisolated(nonsending) public func setItem(_ indices: Any?..., to value: Any?) async throws {
         _ = try await perform(.verb("set_item"), [self, value] + Self.keys(indices))
     }
@@ -20,9 +57,17 @@ extension PythonObject {
         _ = try await perform(.verb("delete_item"), [self] + Self.keys(indices))
     }
 
-    private static func keys(_ indices: [Any?]) -> [Any?] { indices.map { PythonSlice(range: $0) ?? $0 } }
+    private static func keys(_ indices: [Any?]) -> [Any?] {
+        indices.map { $0 is UnboundedRange ? PythonEllipsis() : PythonSlice(range: $0) ?? $0 }
+    }
+
+    /// `object.name = literal`
+    nonisolated(nonsending) public func setAttribute(_ name: String, to value: PythonLiteral) async throws {
+        try await setAttribute(name, to: value.content)
+    }
 
     /// `object.name = value`
+    @_disfavoredOverload
     nonisolated(nonsending) public func setAttribute(_ name: String, to value: Any?) async throws {
         _ = try await perform(.verb("set_attribute"), [self, name, value])
     }
@@ -81,6 +126,7 @@ extension PythonObject {
     }
 
     /// `with object as entered:`, or `async with`. The context is left also if `body` throws or is cancelled.
+    /// Its settings hold for `body` and the Swift tasks that this starts.
     ///
     /// If the context manager suppresses the error, the result is `()`, nil or `None`. A body with another
     /// type of result has none to give then, so its error is thrown all the same.
@@ -88,13 +134,19 @@ extension PythonObject {
     nonisolated(nonsending) public func with<Result>(
         _ body: nonisolated(nonsending) (PythonObject) async throws -> Result
     ) async throws -> Result {
+        let manager = if case .names = pathRoot { try await resolved() } else { self }
+        let process = try await manager.owningProcess()
+        let block = PythonBlock(process.nextNumber(), of: process, isOwned: true)
+        defer { block.close() }
+        let isInOwnBlock = PythonBlock.innermost(of: process)?.isOfCurrentTask == true
+        let arguments: [Any?] = [manager, manager.entryAndPath(in: process).0, block.number, isInOwnBlock]
         // It knows whether it was entered, which a cancelled caller does not.
-        let context = try await perform(.verb("Context"), [self]).object()
+        let context = try await manager.perform(.verb("Context"), arguments).object()
         let result: Result
         do {
-            result = try await body(try await context.callAttribute("enter"))
+            let entered = try await context.callAttribute("enter")
+            result = try await PythonBlock.$current.withValue(block) { try await body(entered) }
         } catch {
-            let process = try await context.owningProcess()
             guard process.end == nil, try await context.leaveContext(after: error) else { throw error }
             let none = PythonReference(process, 0, form: .null).object
             let empty = (Result.self as? any ExpressibleByNilLiteral.Type)?.init(nilLiteral: ())

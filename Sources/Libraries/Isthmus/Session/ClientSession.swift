@@ -73,7 +73,7 @@ final class ClientSession: Sendable {
     let streams = StreamLanes()
 
     /// Prints the output of tasks; nil if that was not requested.
-    private let forwarder: OutputForwarder?
+    let forwarder: OutputForwarder
     /// Whether the scheduler is on this machine, and can be given shared memory.
     private let isLocal: Bool
     /// Whether the tasks outlive the client.
@@ -81,7 +81,7 @@ final class ClientSession: Sendable {
     let shipment: Shipment
     let logger: Logger
 
-    init(_ settings: ClientSettings, _ forwarder: OutputForwarder?, isLocal: Bool) throws(IsthmusError) {
+    init(_ settings: ClientSettings, _ forwarder: OutputForwarder, isLocal: Bool) throws(IsthmusError) {
         isDetached = settings.purpose == .detached
         shipment = settings.shipment
         logger = settings.logger ?? Logger(label: "isthmus")
@@ -408,7 +408,7 @@ extension ClientSession {
             }
             return (unfinished.entry, true, state.takeDrained())
         }
-        if isNew, let entry, case .outcome(let outcome) = end { forwarder?.arrived(outcome, of: entry) }
+        if isNew, let entry, case .outcome(let outcome) = end { forwarder.arrived(outcome, of: entry) }
         if isNew { entry?.finish(end) } else { entry?.finishValue(end) }
         for waiter in drained { waiter.give(()) }
         return isNew ? entry : nil

@@ -42,6 +42,7 @@ struct ClientSettings: Sendable {
     var name: String
     var initializer: TaskInitializer?
     var forwardOutput = false
+    var forwardsInterpreters = true
     var reconnectTimeout: Duration? = Client.unsetTimeout
     var renewsSession = false
     var lease: Duration?

@@ -6,7 +6,7 @@ import TaskModel
 import Wire
 
 /// Prints the output of tasks in the order in which they ended. Each line is prefixed with the name of its
-/// task. Their log records go to the client's logger.
+/// task, unless an interpreter has written it. Their log records go to the client's logger.
 ///
 /// Printing has a queue of its own, because the reader of the terminal may be slow and the client's loop
 /// must never wait for it.
@@ -14,26 +14,39 @@ final class OutputForwarder: Sendable {
     private struct Text: Sendable {
         let stream: StandardStream
         let bytes: [UInt8]
+
+        init(_ stream: StandardStream, _ bytes: [UInt8], after shown: Int) {
+            // One that is too long has lost its beginning, and has a note in its place.
+            let skipped = bytes.count > Limits.pythonOutputBytesMax ? 0 : shown
+            (self.stream, self.bytes) = (stream, Array(bytes.dropFirst(skipped)))
+        }
     }
 
     private let queue = DispatchQueue(label: "isthmus-output")
     private let state = Mutex((bytes: 0, dropped: 0))
     private let prints: Bool
+    let printsInterpreters: Bool
     private let logger: Logger?
 
-    /// Nil if the client wants neither.
-    init?(_ settings: ClientSettings) {
-        guard settings.forwardOutput || settings.logger != nil else { return nil }
+    /// How much of both streams of running calls of interpreters is printed already.
+    private let live = Mutex<[TaskID: [Int]]>([:])
+
+    init(_ settings: ClientSettings) {
         prints = settings.forwardOutput
+        printsInterpreters = settings.forwardsInterpreters
         logger = settings.logger
     }
 
     /// Prints the output of an outcome, if it has any.
     func arrived(_ outcome: ReceivedOutcome, of entry: TaskEntry) {
-        let texts = (prints ? outcome.parts : []).compactMap { part -> Text? in
+        let isPlain = printsInterpreters && entry.options.isOfInterpreter
+        guard prints || isPlain || logger != nil else { return }
+        let shown = isPlain ? live.withLock { $0.removeValue(forKey: entry.id) } : nil
+        let isRepeated = isPlain && outcome.head.reason == .dependencyFailed
+        let texts = ((prints || isPlain) && !isRepeated ? outcome.parts : []).compactMap { part -> Text? in
             switch part.kind {
-            case .standardOutput: Text(stream: .output, bytes: part.bytes.array)
-            case .standardError: Text(stream: .error, bytes: part.bytes.array)
+            case .standardOutput: Text(.output, part.bytes.array, after: shown?[0] ?? 0)
+            case .standardError: Text(.error, part.bytes.array, after: shown?[1] ?? 0)
             case .value, .traceback, .exceptionSummary, .log: nil
             }
         }
@@ -59,14 +72,40 @@ final class OutputForwarder: Sendable {
                 ]
                 for record in PythonLogRecord.all(in: log) { record.write(to: logger, about: task) }
             }
-            show(texts, name, bytes)
+            show(texts, isPlain ? nil : name, bytes)
         }
     }
 
-    private func show(_ texts: [Text], _ name: String, _ bytes: Int) {
+    func offsets(of task: TaskID) -> [Int] { live.withLock { $0[task] } ?? [0, 0] }
+
+    /// Prints what a running call of an interpreter has written after `offsets`.
+    func arrived(live streams: [[UInt8]], of task: TaskID) {
+        let bytes = streams.reduce(0) { $0 + $1.count }
+        guard streams.count == 2, bytes > 0, state.withLock({ $0.bytes }) <= Limits.forwardedBytesMax else {
+            return
+        }
+        state.withLock { $0.bytes += bytes }
+        let ends = zip(offsets(of: task), streams).map { $0 + $1.count }
+        live.withLock { $0[task] = ends }
+        queue.async { self.show(zip([.output, .error], streams).map { Text($0, $1, after: 0) }, nil, bytes) }
+    }
+
+    /// Waits until all that has arrived is printed, or the Swift task is cancelled.
+    nonisolated(nonsending) func printed() async {
+        guard state.withLock({ $0.bytes > 0 }) else { return }
+        let done = Promise<Void>()
+        queue.async { done.resolve(.success(())) }
+        await done.wait()
+    }
+
+    private func show(_ texts: [Text], _ name: String?, _ bytes: Int) {
         // The program's own output came first, so it must be printed first.
         if !texts.isEmpty { BufferedOutput.flush() }
         for text in texts {
+            guard let name else {
+                text.stream.write(text.bytes)
+                continue
+            }
             let lines = String(decoding: text.bytes, as: UTF8.self).split(
                 separator: "\n", omittingEmptySubsequences: false)
             let whole = lines.last == "" ? lines.dropLast() : lines[...]

@@ -8,8 +8,8 @@ import TaskModel
 /// references; the session ends when the last one is released.
 final class SessionLease: Sendable {
     let session: ClientSession
-    /// What ends the interpreters, by the ids of their actors. In a batch, these would outlive the client.
-    let interpreters = Mutex<[TaskID: @Sendable () -> Void]>([:])
+    /// The interpreters, held weakly, by the ids of their actors. In a batch, these would outlive the client.
+    let interpreters = Mutex<[TaskID: @Sendable () -> PythonProcess?]>([:])
     private let thread: Mutex<OSThread?>
     private let finished = Finished()
 
@@ -49,7 +49,7 @@ final class SessionLease: Sendable {
                     } catch {
                         session.end(error)
                     }
-                    forwarder?.close()
+                    forwarder.close()
                     cluster?.stop()
                     finished.finish()
                 })
@@ -77,10 +77,15 @@ final class SessionLease: Sendable {
         return session.state.withLock { if case .over(let error) = $0.phase { error } else { nil } }
     }
 
+    /// Waits for the calls of interpreters, which may need further tasks to end.
+    func awaitInterpreters() async {
+        for process in interpreters.withLock({ Array($0.values) }) { await process()?.drain() }
+    }
+
     /// Sends a goodbye, which ends unfinished tasks, and waits until the loop and the embedded cluster have
     /// ended.
     func close() async {
-        for end in interpreters.withLock({ Array($0.values) }) { end() }
+        for process in interpreters.withLock({ Array($0.values) }) { process()?.kill() }
         MetricReporter.shared.close(for: session)
         for finished in session.streams.close() { await finished.wait() }
         session.requestClose()

@@ -168,6 +168,17 @@ import Testing
         await #expect(throws: IsthmusError.closed) { try await client.python.list() }
     }
 
+    @Test func `A file that is left open is written at the end`() async throws {
+        let (python, marker) = (try await SharedCluster.client.makeInterpreter(), Marker())
+        let file = try await python.open(marker.path, "w")
+        try await file.write("kept")
+        await python.close()
+        try await eventually("it is written") {
+            try String(contentsOfFile: marker.path, encoding: .utf8) == "kept"
+        }
+        withExtendedLifetime(file) {}
+    }
+
     @Test func `A cancelled coroutine stops`() async throws {
         let module = try await PythonInterpreter.shared.makeModule(
             "import asyncio\nasync def wait(path):\n open(path, 'w').close()\n await asyncio.Event().wait()")

@@ -8,17 +8,18 @@ task. What the closure does with handles thus runs in the thread that has called
 from __future__ import annotations
 
 import atexit
+import inspect
 import itertools
 import os
-import sys
 import threading
+import types
 import weakref
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import _isthmus
 from isthmus_bridge import calls, endings, executor, neutral
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
-from isthmus_bridge.objects import awaiting, table, thrown
+from isthmus_bridge.objects import awaiting, running_loop, scopes, table, thrown
 from isthmus_bridge.objects.limits import STACK_RESERVE, WAITING_CALLS_MAX
 from isthmus_bridge.runtime import output, work
 
@@ -157,16 +158,46 @@ stack = _Stack()
 class SwiftClosure:
     """A closure in a Swift program."""
 
-    def __init__(self, number: int, parameters: int | None) -> None:
+    def __init__(self, number: int, parameters: int | None, names: Sequence[str]) -> None:
         self._number, self._parameters = number, parameters
         self.__name__ = self.__qualname__ = "swift_closure"
+        if names and len(names) != parameters:
+            raise TypeError(f"the Swift closure has {parameters} parameters, but the names {list(names)}")
+        kind = inspect.Parameter.POSITIONAL_OR_KEYWORD
+        listed = [
+            inspect.Parameter(one, kind) for one in names or map("arg{}".format, range(parameters or 0))
+        ]
+        self.__signature__ = (
+            inspect.signature(self.__call__) if parameters is None else inspect.Signature(listed)
+        )
+
+    def __get__(self, instance: Any, _owner: type | None = None) -> Any:
+        return (
+            self if instance is None or not self._parameters else types.MethodType(self._with_self, instance)
+        )
+
+    def _with_self(self, /, *args: Any, **kwargs: Any) -> Any:
+        # One that has no parameter for `self` is a static method.
+        return self(*args[len(args) - 1 == self._parameters :], **kwargs)
+
+    def method(self, name: str) -> Callable[..., Any]:
+        """A function for the body of a class."""
+
+        def method(*args: Any, **kwargs: Any) -> Any:
+            return self(*args, **kwargs)
+
+        method.__name__ = method.__qualname__ = name
+        vars(method)["__signature__"] = self.__signature__
+        return method
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         """Run it there, and wait for its result."""
+        if kwargs and self._parameters and kwargs.keys() <= self.__signature__.parameters.keys():
+            args, kwargs = self.__signature__.bind(*args, **kwargs).args, {}
         if self._parameters is not None and (kwargs or len(args) != self._parameters):
             raise TypeError(
                 f"the Swift closure has {self._parameters} parameters, but got {len(args)} arguments and the "
-                f"keywords {list(kwargs)}: change it, or use PythonFunction.variadic"
+                f"keywords {list(kwargs)}: change it, or use withParameters or PythonFunction.variadic"
             )
         if os.getpid() != _PROCESS:
             raise RuntimeError("a Swift closure cannot be called in a child process: use threads")
@@ -174,7 +205,8 @@ class SwiftClosure:
         callback = _Callback()
         try:
             try:
-                answer = _ask(callback, self._number, [*args, *kwargs.values()], list(kwargs))
+                with running_loop.hidden():
+                    answer = _ask(callback, self._number, [*args, *kwargs.values()], list(kwargs))
                 # Before another thread can end this task, after which Swift releases the objects in it.
                 parts = answer.parts()
             finally:
@@ -186,6 +218,7 @@ class SwiftClosure:
             # A request to stop may have interrupted the first try.
             stack.resume(callback)
             thrown.end_catching(callback)
+            scopes.activate(scopes.present())
 
     def __deepcopy__(self, _memo: object = None) -> SwiftClosure:
         # As for a function. scikit-learn copies the parameters of an estimator.
@@ -200,17 +233,15 @@ class SwiftClosure:
 living: weakref.WeakValueDictionary[int, SwiftClosure] = weakref.WeakValueDictionary()
 
 
-def function(number: int, parameters: int | None) -> SwiftClosure:
+def function(number: int, parameters: int | None, names: Sequence[str] = ()) -> SwiftClosure:
     """The closure with this number. It is the same object each time that Swift passes it."""
-    return living.setdefault(number, SwiftClosure(number, parameters))
+    return living.get(number) or living.setdefault(number, SwiftClosure(number, parameters, names))
 
 
-def _check_depth() -> None:
-    try:
-        sys._getframe(sys.getrecursionlimit() - STACK_RESERVE)
-    except ValueError:
-        return
-    raise RecursionError("calls are nested too deeply to call a Swift closure")
+def _check_depth(frames: int = STACK_RESERVE) -> None:
+    """Raise `RecursionError` now if it could come later. Calls of C count too, so the frames do not tell."""
+    if frames:
+        _check_depth(frames - 1)
 
 
 def _ask(callback: _Callback, closure: int, values: list[Any], names: list[str]) -> Answer:
@@ -222,7 +253,8 @@ def _ask(callback: _Callback, closure: int, values: list[Any], names: list[str])
     is_main, cancel = callback.thread is threading.main_thread(), coroutine.cancel
     try:
         forms = list(map(table.keep, numbers, values))
-        question = neutral.pack([table.CALLBACK, [callback.number, closure, numbers, forms, names]])
+        block = [] if table.Client.is_old else [scopes.present().number]
+        question = neutral.pack([table.CALLBACK, [callback.number, closure, numbers, forms, names, *block]])
         _finish(endings.of_value(neutral.Packed(question), None, calls.NEUTRAL))
     except BaseException:
         table.released.extend(numbers)

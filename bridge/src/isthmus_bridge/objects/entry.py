@@ -3,32 +3,51 @@
 from __future__ import annotations
 
 import builtins
-import struct
 import sys
-from types import BuiltinFunctionType, CoroutineType
+from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any
 
+import _isthmus
 from isthmus_bridge import hints
-from isthmus_bridge.objects import awaiting, recipes, table, thrown, verbs
+from isthmus_bridge.cancellation import TIMED_OUT, TaskCancelled
+from isthmus_bridge.objects import (
+    awaitables,
+    awaiting,
+    copies,
+    recipes,
+    running_loop,
+    scopes,
+    table,
+    thrown,
+    verbs,
+)
 from isthmus_bridge.objects.closures import Answer, stack
-from isthmus_bridge.objects.table import EXHAUSTED, OPAQUE, OPAQUE_REPLY, VERBS, keep, objects, released
+from isthmus_bridge.objects.table import EXHAUSTED, SUSPENDED, VERBS, objects, released
+from isthmus_bridge.runtime.after_import import after_import
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
-__all__ = ["PythonInterpreter", "call", "copy_of_handle"]
+__all__ = ["PythonInterpreter", "call", "copy_of_handle", "request"]
 
 WANTS_VALUE, HAS_PLACES, IS_NESTED, IS_ANSWER = 1, 2, 4, 8
-_HEAD = struct.Struct("<qqq")
-_read_head, _HEAD_BYTES = _HEAD.unpack_from, _HEAD.size
+OWNS_BLOCK, KEEPS_COROUTINE, IS_FOR_TAKER, TAKES_COROUTINES = 16, 32, 64, 128
 _AS_IT_IS = object()
 
 
 class PythonInterpreter:
     """The actor. It has the process to itself, so its state is that of the modules."""
 
-    def __init__(self) -> None:
+    def __init__(self, output_bytes: int = 0) -> None:
         objects.update({table.NAMES: _Names(), VERBS: verbs})
+        after_import("asyncio", running_loop.adapt)
+        if output_bytes:
+            table.Client.is_old = False
+            _isthmus.keep_output(output_bytes)
+
+    def __stop__(self) -> None:
+        """Drop the objects, as Python does at its exit. A file that is still open then writes its buffer."""
+        objects.clear()
 
 
 class _Names:
@@ -48,56 +67,112 @@ def copy_of_handle(number: int, path: list[str]) -> Any:
 
 
 def call(head: bytes, path: Any, /, *given: Any, **kwargs: Any) -> Any:
+    """A request of release 7e748c0a, whose head lacks the block and the lookups."""
+    return request(head[:24] + bytes(16) + head[24:], path, *given, **kwargs)
+
+
+def request(head: bytes, names: Any, /, *given: Any, **kwargs: Any) -> Any:
     """Do what Swift asks for, and return the reply."""
-    number, flags, target = _read_head(head)
-    if len(head) > _HEAD_BYTES:
-        released.extend(memoryview(head)[_HEAD_BYTES:].cast("q"))
-    if not flags and not stack.is_used:
-        return _perform(number, flags, target, path, given, kwargs)
-    if flags & IS_ANSWER:
-        return stack.deliver(
-            number, Answer(path, lambda: recipes.fill(given, kwargs)[0] if flags & HAS_PLACES else given)
-        )
-    if not flags & IS_NESTED and stack.is_occupied():
+    asked = _Request(head, [names] if type(names) is str else names, given, kwargs)
+    if asked.flags & IS_ANSWER:
+        return stack.deliver(asked.number, Answer(asked.path[0], asked.answer))
+    if not stack.is_used and not (asked.flags & HAS_PLACES and recipes.has_closure(given, kwargs)):
+        return asked.perform()
+    if not asked.flags & IS_NESTED and stack.is_occupied():
         return table.LATER
-    if not stack.is_used and not (flags & HAS_PLACES and recipes.has_closure(given, kwargs)):
-        return _perform(number, flags, target, path, given, kwargs)
-    return stack.run(number, lambda: _perform(number, flags, target, path, given, kwargs))
+    return stack.run(asked.number, asked.perform)
 
 
-def _perform(
-    number: int, flags: int, target: int, path: Any, args: Sequence[Any], kwargs: dict[str, Any]
-) -> Any:
-    if released:
-        table.free()
-    if awaiting.unclosed:
-        awaiting.close_generators()
-    try:
-        function = getattr(objects[target], path) if type(path) is str else table.find(target, path)
-        handles = None
+class _Request:
+    __slots__ = ("_args", "_block", "_kwargs", "_lookups", "_target", "flags", "number", "path")
+
+    def __init__(self, head: bytes, names: list[str], args: Sequence[Any], kwargs: dict[str, Any]) -> None:
+        self.number, self.flags, self._target, self._block, count, *rest = memoryview(head).cast("q")
+        released.extend(rest[3 * count :])
+        self._lookups = zip(names[:count], rest[::3], rest[1::3], rest[2::3], strict=False)
+        self.path, self._args, self._kwargs = names[count:], args, kwargs
+
+    def answer(self) -> Sequence[Any]:
+        self._look_up()
+        return recipes.fill(self._args, self._kwargs)[0] if self.flags & HAS_PLACES else self._args
+
+    def perform(self) -> Any:
+        if released:
+            table.free()
+        if awaiting.cleanups:
+            awaiting.clean_up()
+        scope = scopes.opened.get(self._block, scopes.ROOT)
+        try:
+            self._look_up()
+            if self._target == VERBS and self.path[0] == "tidy":
+                # It runs the coroutines of all scopes.
+                value: Any = verbs.tidy(*self._args)
+            else:
+                value = self._run(scope, self._call)
+            if type(value) is awaiting.Await:
+                job = value.start(scope, owns_block=bool(self.flags & OWNS_BLOCK))
+                value = awaiting.result(job, self.number, may_suspend=not table.Client.is_old)
+        except BaseException as error:
+            thrown.remember(error, scope)
+            awaitables.explain(error, objects.get(self._target))
+            if type(error) is RuntimeError and error.args == ("no running event loop",):
+                error.args = ("no running event loop: in Swift, make the call inside python.withEventLoop",)
+            raise
+        if value is SUSPENDED:
+            return value
+        if value is not EXHAUSTED and not self.flags & WANTS_VALUE:
+            return table.keep(self.number, value)
+        table.forget_call(self.number)
+        return value if value is EXHAUSTED else copies.reply(value)
+
+    def _run(self, scope: scopes.Scope, function: Callable[..., Any], *args: Any) -> Any:
+        # The body of a closure sees the context variables of the code that has called it.
+        if self.flags & (IS_NESTED | IS_ANSWER) and (
+            scopes.current.get(None) is scope or not scopes.is_main_thread()
+        ):
+            scopes.activate(scope)
+            return function(*args)
+        return scope.run(function, *args)
+
+    def _look_up(self) -> None:
+        for name, number, owner, block in self._lookups:
+            if number in objects or number in table.failures:
+                continue
+            try:
+                scope = scopes.opened.get(block, scopes.ROOT)
+                objects[number] = self._run(scope, running_loop.call, table.find, (owner, [name]), {}, False)
+            except TaskCancelled as stop:
+                if stop.reason == TIMED_OUT:
+                    # Otherwise each later call would try it again.
+                    table.failures[number] = TimeoutError(f"reading the attribute {name} took too long")
+                raise
+            except BaseException as error:
+                table.failures[number] = error
+
+    def _call(self) -> Any:
+        flags, args, kwargs, handles = self.flags, self._args, self._kwargs, None
+        table.Client.takes_coroutines = bool(flags & TAKES_COROUTINES)
+        function = table.find(self._target, self.path)
         if flags & HAS_PLACES:
             args, handles = recipes.fill(args, kwargs)
-        if target == VERBS:
-            value = function(*args)
-            if value is EXHAUSTED:
-                return value
-        else:
-            if (args or kwargs) and type(function) is not BuiltinFunctionType:
-                args, kwargs = (
-                    _bind_around(handles, function, args, kwargs)
-                    if handles
-                    else hints.bind(function, args, kwargs)
-                )
-            value = function(*args, **kwargs)
-            if type(value) is CoroutineType:
-                value = awaiting.run(value)
-    except BaseException as error:
-        thrown.remember(error)
-        raise
-    if flags & WANTS_VALUE:
-        return table.value_reply(value)
-    form = keep(number, value)
-    return OPAQUE_REPLY if form is OPAQUE else form
+        is_verb = self._target == VERBS
+        if (args or kwargs) and not is_verb and type(function) is not BuiltinFunctionType:
+            args, kwargs = (
+                _bind_around(handles, function, args, kwargs)
+                if handles
+                else hints.bind(function, args, kwargs)
+            )
+        value = running_loop.call(function, args, kwargs, bool(flags & OWNS_BLOCK))
+        if is_verb or not hasattr(type(value), "__await__"):
+            return value
+        if not awaitables.is_awaited_at_once(value, function):
+            if not flags & WANTS_VALUE and type(getattr(function, "__self__", None)) is not verbs.Context:
+                awaitables.watch(value, self.number)
+        elif not flags & KEEPS_COROUTINE:
+            return awaitables.await_result(value, self.number)
+        elif flags & IS_FOR_TAKER:
+            table.unused[self.number] = True
+        return value
 
 
 def _bind_around(

@@ -11,3 +11,18 @@ RAISED_KEPT_MAX = 8
 
 STACK_RESERVE = 60
 """Frames that must be left to call a closure: waiting for it and reporting errors must not overflow."""
+
+SMALL_PARTS_MAX = 60
+"""An element of a loop comes with its value if that has up to this many parts: a row of a usual table."""
+
+RANGE_LENGTH_MAX = 100_000_000
+"""The numbers of a range that are copied. Their list takes 4 GB."""
+
+SETTINGS_DEPTH_MAX, SETTINGS_LENGTH_MAX = 4, 1024
+"""Dicts and lists that lie deeper or are longer are data, and not settings. All blocks share them."""
+
+CLEANUP_SECONDS = 0.25
+"""How long a cancelled coroutine or a dropped generator may hold up the next call while it cleans up."""
+
+LOCK_POLL_SECONDS = 0.005
+"""How often a block looks whether another one has released its lock: a few round trips."""

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import sys
-from typing import Any
+from types import FunctionType, ModuleType
+from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import endings, neutral
+from isthmus_bridge import neutral
 from isthmus_bridge.objects.limits import SMALL_LENGTH_MAX
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 NAMES, VERBS = 0, 1
 objects: dict[int, Any] = {2: None, 3: False, 4: True}
@@ -15,16 +19,44 @@ objects: dict[int, Any] = {2: None, 3: False, 4: True}
 released: list[int] = []
 """Numbers that have no handle any more."""
 
+failures: dict[int, BaseException] = {}
+"""The exceptions of attributes that could not be read. They are raised when the attribute is used."""
+
+entered: dict[int, Any] = {}
+"""The context managers from which objects have come, and which a later `with` has to leave."""
+
+unused: dict[int, bool] = {}
+"""Awaitables that Swift has not used yet, and whether they were only kept for a function of asyncio."""
+
+when_freed: dict[int, Callable[[int], None]] = {}
+
+
+class Client:
+    """What is known about the Swift side."""
+
+    is_old = True
+    """Whether it is of release 7e748c0a, which knows no summaries, blocks and suspended calls."""
+    takes_coroutines = False
+    """Whether its present request calls a function of asyncio."""
+
+
 VALUE, CALLBACK = 1, 3
 EXHAUSTED = neutral.Packed(neutral.pack([2, None]))
 LATER = neutral.Packed(neutral.pack([4, None]))
+SUSPENDED = neutral.Packed(neutral.pack([5, None]))
 OPAQUE: list[Any] = []
 """The form of an object whose value does not come with its handle."""
-OPAQUE_REPLY = neutral.Packed(neutral.pack(OPAQUE))
 
 
 def find(number: int, path: list[str]) -> Any:
     """An object, or an attribute of it."""
+    if failures and number in failures:
+        raise failures[number]
+    if unused and unused.pop(number, False) and not Client.takes_coroutines:
+        raise TypeError(
+            "inside the arguments of a function of asyncio, a coroutine is not awaited, so it has no result "
+            "to use: call it in a statement of its own"
+        )
     found = objects[number]
     for name in path:
         found = getattr(found, name)
@@ -33,16 +65,48 @@ def find(number: int, path: list[str]) -> Any:
 
 def free() -> None:
     """Drop the released objects. This runs their finalizers."""
+    # The oldest first, so that a loop is the last to refer to its generator, and closes it.
+    released.sort(reverse=True)
     while released:
-        objects.pop(released.pop(), None)
+        number = released.pop()
+        if number in when_freed:
+            when_freed.pop(number)(number)
+        for entries in (failures, entered, unused, objects):
+            entries.pop(number, None)
 
 
 def keep(number: int, value: Any) -> Any:
-    """Keep an object for a handle, and return its form: its value if that is small and cannot change."""
+    """Keep an object for a handle. Returns its `form_of`, or a list with its summary."""
+    if value is None or type(value) is bool:
+        forget_call(number)
+        return value
+    objects[number] = value
+    form = form_of(value)
+    return [_summary(value)] if form is OPAQUE and not Client.is_old else form
+
+
+def forget_call(number: int) -> None:
+    """A call has ended without an entry, so Swift will not release its number."""
+    entered.pop(number, None)
+    when_freed.pop(number, None)
+
+
+def _summary(value: Any) -> str:
+    """What Swift prints. No code of the object runs, and nothing is said that could change."""
+    kind = type(value)
+    if kind is ModuleType:
+        return f"module {vars(value).get('__name__')}"
+    if kind is FunctionType:
+        return f"function {value.__qualname__}"
+    word, kind = ("class ", value) if issubclass(kind, type) else ("", kind)
+    return word + f"{getattr(kind, '__module__', 'builtins')}.{kind.__qualname__}".removeprefix("builtins.")
+
+
+def form_of(value: Any) -> Any:
+    """The value itself if it is small and cannot change, and otherwise `OPAQUE`."""
     kind = type(value)
     if value is None or kind is bool:
         return value
-    objects[number] = value
     if kind is int:
         return value if -(1 << 63) <= value < 1 << 64 else OPAQUE
     if kind is float:
@@ -61,15 +125,3 @@ def _is_unicode(text: str) -> bool:
     except UnicodeEncodeError:
         return False
     return True
-
-
-def value_reply(value: Any) -> Any:
-    """The reply with a copy of the value."""
-    numpy = sys.modules.get("numpy")
-    if numpy is not None and type(value) is numpy.ndarray and value.dtype.kind in "biufc":
-        # The executor aligns a large array, and copies it only once.
-        return [VALUE, value]
-    try:
-        return neutral.Packed(neutral.list_header(2) + neutral.pack(VALUE) + neutral.pack(value))
-    except neutral.NeutralError as error:
-        raise endings.OutcomeError(endings.NOT_SERIALIZABLE, error) from None

@@ -6,6 +6,7 @@ from typing import Any
 
 import _isthmus
 from isthmus_bridge.cancellation import TaskCancelled
+from isthmus_bridge.objects import scopes
 from isthmus_bridge.objects.limits import RAISED_KEPT_MAX
 
 from ..base_error import IsthmusError
@@ -37,12 +38,15 @@ def end_catching(catcher: object) -> None:
         _raised.clear()
 
 
-def remember(error: BaseException) -> None:
-    """The running task ends with this exception."""
-    if _catchers and (attempt := _isthmus.running()) is not None:
-        _raised[f"{attempt[0]:016x}-{attempt[1]}"] = error
-        if len(_raised) > RAISED_KEPT_MAX:
-            del _raised[next(iter(_raised))]
+def remember(error: BaseException, scope: scopes.Scope) -> None:
+    """The running task, a call in this scope, ends with this exception."""
+    if (attempt := _isthmus.running()) is None:
+        return
+    for raised in [one.raised for one in scope.chain()[:-1]] + ([_raised] if _catchers else []):
+        raised[f"{attempt[0]:016x}-{attempt[1]}"] = error
+        if len(raised) > RAISED_KEPT_MAX + 1:
+            # The first one stays, because a task group of Swift throws that.
+            del raised[list(raised)[1]]
 
 
 def exception(kind: str, *parts: Any) -> BaseException:
@@ -53,8 +57,9 @@ def exception(kind: str, *parts: Any) -> BaseException:
         made = parts[0]() if isinstance(parts[0], type) and issubclass(parts[0], BaseException) else parts[0]
         return made if isinstance(made, BaseException) else TypeError(f"{made!r} is not an exception")
     swift_type, text, callback, task = parts
-    if task in _raised:
-        return _raised[task]
+    for raised in (scopes.present().raised, _raised):
+        if task in raised:
+            return raised[task]
     error = SwiftError(text)
     error.swift_type, error.swift_callback = swift_type, callback
     return error

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import importlib
+import inspect
 import itertools
 import operator
 import sys
 import threading
+import types
 from typing import Any
 
-from isthmus_bridge.cancellation import TaskCancelled
-from isthmus_bridge.objects import awaiting, closures, table, thrown
+from isthmus_bridge.objects import awaitables, awaiting, blocks, closures, iteration, table
 
-set_attribute, delete_attribute, length, represent, awaited = setattr, delattr, len, repr, awaiting.run
+set_attribute, delete_attribute, length, represent = setattr, delattr, len, repr
+iterate, advance, read = iteration.iterate, iteration.advance, iteration.read
+Context, resume = blocks.Context, awaiting.resume
 
 
 def import_module(name: str) -> Any:
@@ -60,71 +63,27 @@ def unpack(iterable: Any, numbers: list[int]) -> list[Any]:
     return list(map(table.keep, numbers, elements))
 
 
-def iterate(iterable: Any) -> tuple[bool, Any]:
-    """Whether the iteration is asynchronous, and its iterator."""
-    return (True, aiter(iterable)) if hasattr(type(iterable), "__aiter__") else (False, iter(iterable))
+def awaited(value: Any) -> Any:
+    """Await an object. What cannot be awaited is the result of a call that has done so already."""
+    awaitables.note_opened(value)
+    return awaiting.Await(value) if inspect.isawaitable(value) else value
 
 
-def advance(iteration: tuple[bool, Any]) -> Any:
-    """The next element."""
-    is_asynchronous, iterator = iteration
-    if is_asynchronous:
-        return awaiting.run(awaiting.advance(iterator, table.EXHAUSTED))
-    return next(iterator, table.EXHAUSTED)
+def make_class(name: str, bases: list[Any], members: dict[str, Any]) -> type:
+    """The statement `class`."""
+    body = {
+        key: one.method(key) if type(one) is closures.SwiftClosure else one for key, one in members.items()
+    }
+    return types.new_class(
+        name, tuple(bases), None, lambda names: names.update({"__module__": "__main__"} | body)
+    )
 
 
-class Context:
-    """One `with` statement."""
-
-    def __init__(self, manager: Any) -> None:
-        # An asynchronous one often has an `__enter__` that only raises an exception.
-        self._is_asynchronous = hasattr(type(manager), "__aenter__")
-        names = ("__aenter__", "__aexit__") if self._is_asynchronous else ("__enter__", "__exit__")
-        if not all(hasattr(type(manager), name) for name in names):
-            raise TypeError(f"an object of type {type(manager).__name__} is not a context manager")
-        self._enter, self._leave = (getattr(manager, name) for name in names)
-        self._is_entered = False
-        self._answer: bool | Exception = False
-
-    def enter(self) -> Any:
-        """Enter the context."""
-        entered = awaiting.run(self._enter()) if self._is_asynchronous else self._enter()
-        self._is_entered = True
-        thrown.begin_catching(self)
-        return entered
-
-    def leave(self, told: Any) -> bool:
-        """Leave the context, if it was entered. Returns whether the error of the body is suppressed."""
-        if self._is_entered:
-            self._is_entered = False
-            # Swift asks again if the request or its answer was lost.
-            self._answer = RuntimeError("the context manager was interrupted while it was left")
-            try:
-                self._answer = self._call_manager(told)
-            except Exception as error:
-                self._answer = RuntimeError(f"the context manager raised {error!r} when it was left")
-                raise
-        if isinstance(self._answer, Exception):
-            raise self._answer
-        return self._answer
-
-    def _call_manager(self, told: Any) -> bool:
-        error = None if told is None else thrown.exception(*told)
-        thrown.end_catching(self)
-        details = (None, None, None) if error is None else (type(error), error, error.__traceback__)
-        try:
-            result = awaiting.run(self._leave(*details)) if self._is_asynchronous else self._leave(*details)
-        except BaseException as raised:
-            if raised is error:
-                return False
-            raise
-        return error is not None and not isinstance(error, TaskCancelled) and bool(result)
-
-
-def tidy(idle: list[int]) -> dict[str, Any]:
-    """Let threads call their closures, and say which of these closures Python does not refer to."""
+def tidy(idle: list[int], seconds: float = 0) -> dict[str, Any]:
+    """Let threads call their closures, run the event loop, and say which closures Python has dropped."""
     served = closures.stack.serve_threads()
     return {
+        **(awaiting.run_loop(0 if served else seconds) if seconds else {}),
         "dropped": [number for number in idle if number not in closures.living],
         "threads": bool(closures.living) and threading.active_count() > 1,
         "served": served,

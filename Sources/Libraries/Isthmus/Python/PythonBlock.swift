@@ -1,0 +1,34 @@
+import Synchronization
+
+/// The body of a `with` or of a closure, as the Swift tasks inside it know it. Each request names its block,
+/// and Python shows it the state of that block only.
+final class PythonBlock: Sendable {
+    @TaskLocal static var current: PythonBlock?
+
+    let number: Int
+    private let outer = PythonBlock.current
+    private let process: ObjectIdentifier
+    /// The Swift task whose calls run in the asyncio task of the block. Its child tasks run beside that.
+    private let owner: Int?
+    private let isOpen = Atomic(true)
+
+    init(_ number: Int, of process: PythonProcess, isOwned: Bool) {
+        (self.number, self.process) = (number, ObjectIdentifier(process))
+        owner = isOwned ? currentTaskIdentity() : nil
+    }
+
+    var isOfCurrentTask: Bool { owner != nil && owner == currentTaskIdentity() }
+
+    /// A Swift task that outlives the block belongs to the one around it from now on.
+    func close() { isOpen.store(false, ordering: .relaxed) }
+
+    static func innermost(of process: PythonProcess) -> PythonBlock? {
+        guard let current else { return nil }
+        return sequence(first: current, next: \.outer).first {
+            $0.process == ObjectIdentifier(process) && $0.isOpen.load(ordering: .relaxed)
+        }
+    }
+}
+
+/// Tells the running Swift tasks apart. This is safe, because the task does not leave the closure.
+func currentTaskIdentity() -> Int? { unsafe withUnsafeCurrentTask { unsafe $0?.hashValue } }

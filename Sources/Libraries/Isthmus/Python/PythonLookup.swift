@@ -1,0 +1,59 @@
+import Synchronization
+
+/// The reading of one attribute.
+///
+/// `object.name` cannot suspend. So the next request to the process takes the reading along, and Python does
+/// it before anything else. The attribute thus has the value that it had at its place in the program.
+final class PythonLookup: Sendable {
+    let process: PythonProcess
+    /// The entry of the attribute, or of the exception that reading it has raised.
+    let number: Int
+    let name: String
+    let block: Int
+    let owner: PythonObject
+
+    init(_ name: String, of owner: PythonObject, in process: PythonProcess) {
+        (self.name, self.owner, self.process) = (name, owner, process)
+        (number, block) = (process.nextNumber(), PythonBlock.innermost(of: process)?.number ?? 0)
+        process.lookups.add([.init(self)])
+        process.release([])
+    }
+
+    deinit {
+        process.lookups.remove([number])
+        process.release([number])
+    }
+}
+
+/// The lookups of a process that no request has taken along yet.
+final class UnsentLookups: Sendable {
+    struct Entry: Sendable {
+        let number: Int
+        weak var lookup: PythonLookup?
+
+        init(_ lookup: PythonLookup) { (number, self.lookup) = (lookup.number, lookup) }
+    }
+
+    private let entries = Mutex<[Int: Entry]>([:])
+
+    func add(_ added: [Entry]) {
+        // They must neither end under the lock, nor before they are listed.
+        let living = added.compactMap(\.lookup)
+        entries.withLock { for lookup in living { $0[lookup.number] = Entry(lookup) } }
+        withExtendedLifetime(living) {}
+    }
+
+    func remove(_ numbers: [Int]) { entries.withLock { for number in numbers { $0[number] = nil } } }
+
+    /// All that are unsent or used, with those that lead to them, oldest first. Python skips what it has
+    /// done.
+    func all(and used: [PythonLookup]) -> [PythonLookup] {
+        var found: [Int: PythonLookup] = [:]
+        for last in used + entries.withLock({ Array($0.values) }).compactMap(\.lookup) {
+            for lookup in sequence(first: last, next: \.owner.attributeLookup) {
+                found[lookup.number] = lookup
+            }
+        }
+        return found.values.sorted { $0.number < $1.number }
+    }
+}
