@@ -139,6 +139,7 @@ NAMED_BY_TEXT = {
     "MapBase._map_of",
     "isthmus_bridge.actors": "call",
     "isthmus_bridge.bindings.__main__": "main",
+    "isthmus_bridge.bindings.runtime": "caller compare fits flatten make",
     "isthmus_bridge.calls": "convert put",
     "isthmus_bridge.objects.entry": "PythonInterpreter call copy_of_handle request",
     "isthmus_bridge.otel": "configure",

@@ -28,9 +28,46 @@ def run(*command: str | Path, status: int = 0) -> str:
     return done.stderr if status else done.stdout
 
 
-@pytest.mark.parametrize("name", ["Shop", "Awkward"])
-def test_the_committed_files_are_up_to_date(name: str) -> None:
-    run(*GENERATOR, MODULES / f"{name.lower()}.py", "-o", GENERATED / f"{name}.swift", "--check")
+@pytest.mark.parametrize("module", ["shop.py", "awkward.py", "zoo"])
+def test_the_committed_files_are_up_to_date(module: str) -> None:
+    """The first two are as release 7e748c0a wrote them, and must stay so."""
+    run(*GENERATOR, MODULES / module, "-o", GENERATED / f"{Path(module).stem.title()}.swift", "--check")
+
+
+def test_a_file_keeps_its_format_until_another_is_asked_for() -> None:
+    file, command = Path("Tiny.swift"), (*GENERATOR, "tiny", "-o", "Tiny.swift")
+    first = run(*GENERATOR, "tiny", "--format", "1")
+    file.write_text("\ufeff\n" + first.replace("double", "triple"), newline="\r\n")
+    assert "--format 2" in run(*command)
+    assert file.read_text() == first
+    run(*command, "--format", "2")
+    run(*command, "--check")
+    assert "// Format 2." in file.read_text()
+
+
+def test_a_package_is_read_as_a_type_checker_reads_it() -> None:
+    files = {
+        "lib/__init__.py": "from math import sqrt\nfrom queue import SimpleQueue as Box",
+        "lib-stubs/__init__.pyi": "\ufefffrom ._only import Box as Box, sqrt as sqrt",
+        "lib-stubs/_only.pyi": "import sys, typing as t\nT = t.TypeVar('T')\n"
+        "class Box(t.Generic[T]):\n    def get(self) -> T: ...\n"
+        "if sys.version_info < (3,):\n    def sqrt(x: str) -> str: ...\n"
+        "else:\n    def sqrt(__x: t.SupportsFloat) -> float: ...",
+        "lib/_types.py": "from typing import *\nif TYPE_CHECKING:\n    from . import Box\n"
+        "Boxes = List['Box[int]']",
+        "lib/more.py": "from ._types import Boxes\ndef boxes() -> Boxes: ...",
+        "lib/broken.py": "1 / 0",
+        "lib/tests.py": "open('ran', 'w')",
+    }
+    for name, source in files.items():
+        Path(name).parent.mkdir(exist_ok=True)
+        Path(name).write_text(source, newline="\r\n")
+    text = run(*GENERATOR, "lib")
+    assert "func sqrt(_ x: Double) async throws -> Double" in text
+    assert "func get() async throws -> T" in text
+    assert "func boxes() async throws -> [Box<Int>]" in text
+    assert "lib.broken: importing it raises ZeroDivisionError" in text
+    assert not Path("ran").exists()
 
 
 def test_the_verb_writes_and_checks() -> None:
@@ -42,6 +79,7 @@ def test_the_verb_writes_and_checks() -> None:
     run(*verb, "--check", "tiny")
     run(*verb, "--check", "--check", "tiny")
     assert "struct Small: Sendable" in Path("Small.swift").read_text()
+    run(*verb, "--check", "--format", "1", "tiny", status=1)
     assert "either" in run(*verb, status=2)
     assert "twice" in run(*verb, "tiny", "-o", "Other.swift", status=2)
 
@@ -75,13 +113,15 @@ def test_handles_are_listed_for_a_file_in_a_package() -> None:
     Path("app").mkdir()
     Path("app/__init__.py").touch()
     Path("app/client.py").write_text(
-        "from json import loads\ndef f(a, b: list[int] | set[str]) -> complex: ..."
+        "from json import loads\ndef f(a, b: int) -> int: ...\ndef g(a: 'Absent') -> type: ..."
     )
-    listing = run(*GENERATOR, "app/client.py", "-o", "C.swift").splitlines()[2:]
+    listing = run(*GENERATOR, "app/client.py", "-o", "C.swift").splitlines()[1:]
     assert listing == [
+        "Typed: 0 of 1 functions and methods with complete hints, 0 of them with a class of another package.",
+        "Handles:",
         "  f, parameter a: no hint",
-        "  f, parameter b: Swift cannot tell list[int] from set[str]",
-        "  f, result: complex has no mapping",
+        "  g, parameter a: Absent has no mapping",
+        "  g, result: type has no mapping",
     ]
     assert all(
         one in Path("C.swift").read_text() for one in [*listing, "struct ClientModule", '"app.client"']
@@ -97,6 +137,7 @@ def test_handles_are_listed_for_a_file_in_a_package() -> None:
         ("tiny -o .", 1, "not a file"),
         ("tiny --check", 2, "give -o"),
         ("tiny --name String", 2, "no name of a Swift type"),
+        ("tiny --format 3", 2, "invalid choice"),
         ("--swift absent", 1, "absent"),
     ],
 )

@@ -23,9 +23,17 @@ public struct PythonBinding {
         public func imported() async throws -> PythonObject { try await interpreter.import(name) }
     }
 
-    private let name: String
-    private var positional: [Any?] = []
-    private var keywords: [(String, Any?)] = []
+    /// What is done with an object in an interpreter. For an actor, each of these is a call.
+    enum Action {
+        case call
+        case get(String)
+        case set(String)
+    }
+
+    let name: String
+    var action = Action.call
+    var positional: [Any?] = []
+    var keywords: [(String, Any?)] = []
 
     /// A call of a function, a class or a method.
     public init(_ name: String, _ arguments: [Argument]) {
@@ -92,11 +100,16 @@ public struct PythonBinding {
     nonisolated(nonsending) public func stream<Item: Decodable & Sendable>(
         in object: PythonObject
     ) async throws -> AsyncThrowingStream<Item, any Error> {
-        let items = try await self.object(in: object)
+        try await Self.stream(of: self.object(in: object)) { try await $0.value(as: Item.self) }
+    }
+
+    static func stream<Item: Sendable>(
+        of items: PythonObject, _ read: @escaping @Sendable (PythonObject) async throws -> Item
+    ) async throws -> AsyncThrowingStream<Item, any Error> {
         let iterator = try await items.perform(.verb("iterate"), [items]).object()
         return AsyncThrowingStream {
             let reply = try await iterator.perform(.verb("advance"), [iterator])
-            return reply.kind == .exhausted ? .none : .some(try await reply.object().value(as: Item.self))
+            return reply.kind == .exhausted ? .none : .some(try await read(reply.object()))
         }
     }
 

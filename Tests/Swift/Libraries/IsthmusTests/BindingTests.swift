@@ -2,13 +2,13 @@ import Foundation
 import Isthmus
 import Testing
 
-/// Calls through the files in Generated, which `isthmus bindings` wrote for Tests/Support/BoundModules.
+/// Calls through the files of format 1 in Generated, which 7e748c0a wrote for Tests/Support/BoundModules.
 @Suite(.timeLimit(.minutes(3))) struct BindingTests {
-    private static let started = Task {
+    static let started = Task {
         let folder = Build.repository.appending(path: "Tests/Support/BoundModules").resolvingSymlinksInPath()
         return try await Client.makeEmbedded(
             slots: 1, python: Build.python, binary: Build.binary,
-            pythonModules: ["shop", "money", "awkward"].map { "\(folder.path)/\($0).py" })
+            pythonModules: ["shop.py", "money.py", "awkward.py", "zoo"].map { "\(folder.path)/\($0)" })
     }
 
     private let client: Client

@@ -53,6 +53,8 @@ class Catalog:
         self.tuples: dict[int, str] = {}
         self.aliases: dict[Hint, str] = {}
         """What the module calls its unions and literals."""
+        self.passed: set[Hint] = set()
+        """The types of arguments, in format 2."""
         self.handles: list[str] = []
         self.left_out: list[str] = []
 

@@ -52,14 +52,19 @@ def _choices(_: Catalog, hint: Hint, name: str) -> list[str]:
     return block(f"enum {name}: {raw}, CaseIterable, {_VALUE}", lines)
 
 
-def _union(catalog: Catalog, hint: Hint, name: str) -> list[str]:
+def cases_of(catalog: Catalog, hint: Hint) -> dict[str, Hint]:
+    """The members of a union by their names in Swift."""
     names = spelling.Names(["hashValue", "encode", "hash"])
     # Swift also reads a float from an integer, so that is tried last.
     members = sorted(hint.args, key=lambda one: one.origin is float)
-    cases = {
-        names.claim(spelling.lower(catalog.title(one, "choice"))): catalog.type_of(one, f"{name}_Choice")
-        for one in members
-    }
+    if hint in catalog.passed and Hint(float) in members and Hint(int) not in members:
+        # Python takes an int for a float, and may treat it differently.
+        members.append(Hint(int))
+    return {names.claim(spelling.lower(catalog.title(one, "choice"))): one for one in members}
+
+
+def _union(catalog: Catalog, hint: Hint, name: str) -> list[str]:
+    cases = {case: catalog.type_of(one, f"{name}_Choice") for case, one in cases_of(catalog, hint).items()}
     readers = [f"{{ .{case}(try $0.decode({kind}.self)) }}" for case, kind in cases.items()]
     writers = [f"case .{case}(let value): try container.encode(value)" for case in cases]
     return block(

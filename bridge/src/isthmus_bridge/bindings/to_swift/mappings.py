@@ -150,6 +150,7 @@ def obstacle(hint: Hint, *, is_result: bool = False) -> str | None:
     return None
 
 
+@functools.cache
 def _inner(hint: Hint, *, is_result: bool) -> list[tuple[Hint, str]] | str:
     """The types that this one needs, with their fields; or why it has no mapping itself."""
     origin = hint.origin

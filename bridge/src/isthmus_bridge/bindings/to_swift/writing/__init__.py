@@ -1,0 +1,1 @@
+"""Writes format 2, in which a module and its objects live in one interpreter."""
