@@ -30,5 +30,16 @@ final class PythonBlock: Sendable {
     }
 }
 
-/// Tells the running Swift tasks apart. This is safe, because the task does not leave the closure.
-func currentTaskIdentity() -> Int? { unsafe withUnsafeCurrentTask { unsafe $0?.hashValue } }
+/// The number of the running Swift task. Its hash would not do, because a later task may get its address.
+///
+/// This is safe: `UnsafeCurrentTask` is one reference to the job, which does not leave the closure.
+func currentTaskIdentity() -> Int? {
+    unsafe withUnsafeCurrentTask { task in
+        unsafe task.map {
+            unsafe Int(truncatingIfNeeded: number(ofJob: unsafeBitCast($0, to: UnownedJob.self)))
+        }
+    }
+}
+
+/// A part of the runtime's ABI, which the standard library shows only in the description of a job.
+@_silgen_name("swift_task_getJobTaskId") private func number(ofJob job: UnownedJob) -> UInt64

@@ -1,3 +1,5 @@
+import Logging
+import Synchronization
 import TaskModel
 import Wire
 
@@ -26,7 +28,16 @@ struct PythonCall: Sendable {
         if !request.isUpkeep { call.process.calls.begin(call.number) }
         defer { if !request.isUpkeep { call.process.calls.end(call.number) } }
         do {
-            let reply = try await call.converse(request)
+            var reply: PythonReply
+            do {
+                reply = try await call.converse(request)
+            } catch is CancellationError where call.process.hasAwaited.load(ordering: .relaxed) {
+                reply = try await call.recover(request)
+            }
+            // Python keeps the result of a coroutine until it is known to have arrived.
+            if !request.isUpkeep, reply.reference?.number != call.number {
+                call.process.release([call.number])
+            }
             call.finish(hasWaited: call.callback != 0)
             return reply
         } catch {
@@ -56,6 +67,28 @@ struct PythonCall: Sendable {
                 throw IsthmusError.lost(reply.outcome.failure(of: reply.entry, detail: "\(error)"))
             }
         }
+        return reply
+    }
+
+    /// A coroutine may have ended before its cancellation, and taken a message. As in asyncio, its result
+    /// stands.
+    private func recover(_ first: PythonRequest) async throws -> PythonReply {
+        let recovered = Promise<PythonReply?>()
+        Task.detached {
+            var request = PythonRequest(
+                process, verb: "recover", first.flags.intersection(.wantsValue).union(.isNested))
+            try? await request.add([number])
+            let reply = try? await process.send(request, number: number)
+            recovered.resolve(.success(reply))
+            if reply?.hasResult == true, case .success(nil)? = recovered.result {
+                Logger(label: "isthmus").warning(
+                    "the result of a cancelled Python coroutine came too late, and is dropped")
+            }
+        }
+        await Task { await recovered.wait(within: Limits.pythonUnwindWait) }.value
+        recovered.resolve(.success(nil))
+        guard let reply = try recovered.result?.get(), reply.hasResult
+        else { throw CancellationError() }
         return reply
     }
 
@@ -103,7 +136,7 @@ struct PythonCall: Sendable {
     /// Runs the closure that Python has called.
     nonisolated(nonsending) private mutating func answer(_ reply: PythonReply) async throws -> PythonRequest {
         let parts = reply.content.listed
-        guard parts.count == 6, let function = process.closure(try parts[1].decoded(as: Int.self)) else {
+        guard parts.count == 6, let body = process.closure(try parts[1].decoded(as: Int.self)) else {
             throw process.end ?? reply.outcome.unreadable("Python calls an unknown closure", nil, reply.entry)
         }
         callback = try parts[0].decoded(as: Int.self)
@@ -119,7 +152,7 @@ struct PythonCall: Sendable {
             return try await Self.$isInClosure.withValue(true) { [process] in
                 var answer = PythonRequest(process, verb: "returned", .isAnswer)
                 try await PythonBlock.$current.withValue(block) {
-                    try await answer.add([try await function.body(objects.dropLast(names.count), keywords)])
+                    try await answer.add([try await body(objects.dropLast(names.count), keywords)])
                 }
                 return answer
             }

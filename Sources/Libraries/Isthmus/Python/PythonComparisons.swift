@@ -80,4 +80,27 @@ extension PythonObject {
     @_disfavoredOverload public static func >= (left: Self, right: any Sendable) async throws -> Bool {
         try await left.applyOperator("ge", [left, right]).isTruthy()
     }
+
+    // Without these, Swift would compare an optional handle with nil, which is a constant. The second of each
+    // pair has a wider type, so that it yields to the first but not to Swift's own.
+
+    /// Python's `== None`.
+    public static func == (left: Self, right: Never?) async throws -> Self {
+        try await left.applyOperator("eq", [left, nil])
+    }
+
+    /// Python's `== None` as a condition.
+    public static func == (left: Self, right: Never??) async throws -> Bool {
+        try await left.applyOperator("eq", [left, nil]).isTruthy()
+    }
+
+    /// Python's `!= None`.
+    public static func != (left: Self, right: Never?) async throws -> Self {
+        try await left.applyOperator("ne", [left, nil])
+    }
+
+    /// Python's `!= None` as a condition.
+    public static func != (left: Self, right: Never??) async throws -> Bool {
+        try await left.applyOperator("ne", [left, nil]).isTruthy()
+    }
 }

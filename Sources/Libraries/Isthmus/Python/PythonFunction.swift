@@ -1,3 +1,5 @@
+import Synchronization
+
 /// A Swift closure that Python can call.
 ///
 ///     let cost = PythonFunction { (x: [Double]) in (x[0] - 3) * (x[0] - 3) }
@@ -25,6 +27,9 @@ public final class PythonFunction: Sendable {
     /// Empty if the parameters are positional only.
     let names: [String]
     let body: Body
+    let whenFreed = Mutex<[@Sendable () -> Void]>([])
+
+    deinit { for action in whenFreed.withLock({ $0 }) { action() } }
 
     private init(parameters: Int?, names: [String] = [], _ body: @escaping Body) {
         (self.parameters, self.names) = (parameters, names)

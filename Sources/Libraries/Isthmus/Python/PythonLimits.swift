@@ -7,8 +7,8 @@ extension Limits {
     /// The longest pause before an idle interpreter is asked whether one of its threads calls a closure.
     /// Each question is a task. A task that runs its event loop also takes at most this long.
     static let pythonPollPauseMax = Duration.milliseconds(320)
-    /// How long a stopped call with closures waits until Python has left it. That takes a round trip, unless
-    /// another call is in the way.
+    /// How long a stopped call with closures waits until Python has left it, and a cancelled one for the
+    /// result that its coroutine may have had. That takes a round trip, unless another call is in the way.
     static let pythonUnwindWait = Duration.milliseconds(500)
     /// How often a long call is asked for its output. Workers report that four times a second.
     static let pythonOutputInterval = Duration.milliseconds(100)

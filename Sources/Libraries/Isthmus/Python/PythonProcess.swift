@@ -5,10 +5,9 @@ import Wire
 /// The actor behind an interpreter. It is never restarted, so a handle cannot meet another object.
 final class PythonProcess: Sendable {
     private struct Closure {
-        let function: PythonFunction
-        /// How many requests have ever contained it, and how many of these have ended.
-        var begun = 0
-        var ended = 0
+        let body: PythonFunction.Body
+        /// Whether this program still has the function. Python then keeps it too, even for a weak reference.
+        var isHeld = true
     }
 
     private struct State {
@@ -27,6 +26,8 @@ final class PythonProcess: Sendable {
     let callOptions: TaskOptions
     let turns = PythonTurns()
     let calls = PythonOpenCalls()
+    /// Whether any call is known to have had a coroutine.
+    let hasAwaited = Atomic(false)
     let lookups = UnsentLookups()
     private let endpoint: ServiceEndpoint
     private let output: PythonOutput
@@ -179,33 +180,23 @@ final class PythonProcess: Sendable {
 // MARK: Freeing objects and closures, and running the event loop
 
 extension PythonProcess {
-    /// Keeps a closure known while a request contains it, although Python may not have it yet.
-    final class ClosureUse: Sendable {
-        private let number: Int
-        private let process: PythonProcess
-
-        init(_ function: PythonFunction, _ process: PythonProcess) {
-            (number, self.process) = (function.number, process)
-            process.state.withLock { state in
-                if state.end == nil {
-                    state.closures[number, default: Closure(function: function)].begun += 1
-                }
-            }
+    /// Keeps the body of a function until neither language refers to it.
+    func keep(_ function: PythonFunction) {
+        let number = function.number
+        let isNew = state.withLock {
+            $0.end == nil && $0.closures.updateValue(Closure(body: function.body), forKey: number) == nil
         }
-
-        deinit {
-            process.state.withLock { state in
-                if let index = state.closures.index(forKey: number) {
-                    state.closures.values[index].ended += 1
-                }
-            }
-            process.release([])
+        guard isNew else { return }
+        let freed: @Sendable () -> Void = { [weak self] in
+            self?.state.withLock { $0.closures[number]?.isHeld = false }
+            self?.release([])
         }
+        function.whenFreed.withLock { $0.append(freed) }
     }
 
     var hasClosures: Bool { state.withLock { !$0.closures.isEmpty } }
 
-    func closure(_ number: Int) -> PythonFunction? { state.withLock { $0.closures[number]?.function } }
+    func closure(_ number: Int) -> PythonFunction.Body? { state.withLock { $0.closures[number] }?.body }
 
     /// Frees objects with the next request, or soon. Python is then also asked which closures it still has.
     func release(_ numbers: [Int]) {
@@ -228,6 +219,7 @@ extension PythonProcess {
 
     /// A call waits for its coroutine, so the next pause is left out.
     func runEventLoop() {
+        hasAwaited.store(true, ordering: .relaxed)
         release([])
         state.withLock { $0.alarm }.resolve(.success(()))
     }
@@ -240,6 +232,7 @@ extension PythonProcess {
         /// The calls whose coroutines have ended.
         let ended: [Int]
         let loop: EventLoop
+        let awaits: Bool
     }
 
     private enum EventLoop: String, Decodable {
@@ -250,24 +243,24 @@ extension PythonProcess {
 
     /// Returns the pause before the next time; nil if nothing is left to do.
     private func tidy(after pause: Duration) async -> Duration? {
-        let idle = state.withLock { state -> [Int: Int]? in
+        let idle = state.withLock { state -> [Int]? in
             state.isTidying = exchange(&state.mayHaveChanged, with: false) || !state.released.isEmpty
             guard state.isTidying else { return nil }
             state.alarm = Promise()
-            return state.closures.compactMapValues { $0.begun == $0.ended ? $0.begun : nil }
+            return state.closures.compactMap { $1.isHeld ? nil : $0 }
         }
         guard let idle else { return nil }
         var request = PythonRequest(self, verb: "tidy", [.wantsValue, .isNested])
         request.isCleanup = true
         do {
-            try await request.add([Array(idle.keys), Limits.pythonPollPauseMax / .seconds(1)])
+            try await request.add([idle, Limits.pythonPollPauseMax / .seconds(1)])
             let tidied: Tidied = try await PythonCall.run(request).value()
+            if tidied.awaits { hasAwaited.store(true, ordering: .relaxed) }
             calls.wake(tidied.ended)
             // Returned, so that they are dropped outside the lock.
             _ = state.withLock { state -> [Closure] in
                 if tidied.threads || tidied.served || tidied.loop != .idle { state.mayHaveChanged = true }
-                let unused = tidied.dropped.filter { state.closures[$0]?.begun == idle[$0] }
-                return unused.compactMap { state.closures.removeValue(forKey: $0) }
+                return tidied.dropped.compactMap { state.closures.removeValue(forKey: $0) }
             }
             if tidied.served || tidied.loop == .busy { return .zero }
             if tidied.loop == .interrupted, calls.areWaiting { return .zero }

@@ -10,6 +10,8 @@ struct PythonReply: Sendable {
         case later
         /// The coroutine of the call goes on, but has made way for other requests.
         case suspended
+        /// The cancelled call has no result.
+        case stopped
     }
 
     let kind: Kind
@@ -17,7 +19,7 @@ struct PythonReply: Sendable {
     let outcome: ReceivedOutcome
     let entry: TaskEntry
     /// Made at once, so that the object is released even if nobody asks for it.
-    private let reference: PythonReference?
+    let reference: PythonReference?
 
     init(_ outcome: ReceivedOutcome, _ entry: TaskEntry, _ process: PythonProcess, number: Int) throws {
         let form = try outcome.neutralValue(of: entry)
@@ -31,6 +33,8 @@ struct PythonReply: Sendable {
             throw outcome.unreadable("The interpreter's reply is of another version", nil, entry)
         }
     }
+
+    var hasResult: Bool { kind == .object || kind == .value || kind == .exhausted }
 
     func object() throws(IsthmusError) -> PythonObject {
         guard let reference else { throw outcome.unreadable("The reply names no object", nil, entry) }

@@ -35,12 +35,13 @@ struct PythonRequest: Sendable {
     /// Whether it cleans up. Then it has no deadline, which could pass behind a long call.
     var isCleanup = false
     private let block: Int
+    private let caller = currentTaskIdentity() ?? 0
     private let target: Int
     private let path: [String]
     private var positional: [NeutralValue] = []
     private var named: [NeutralPair] = []
     private(set) var tasks: [TaskHandle] = []
-    private(set) var closures: [PythonProcess.ClosureUse] = []
+    private(set) var closures: [PythonFunction] = []
     /// These must not be released before the request has been sent for the last time.
     private var objects: [PythonObject] = []
 
@@ -102,7 +103,8 @@ struct PythonRequest: Sendable {
         switch content {
         case .built(let type, let parts): return .recipe(type, parts)
         case .function(let function):
-            closures.append(PythonProcess.ClosureUse(function, process))
+            process.keep(function)
+            closures.append(function)
             let parameters = function.parameters.map { NeutralValue($0) } ?? .null
             let names = NeutralValue.array(function.names.map { .string($0) })
             return .recipe("closure", [NeutralValue(function.number), parameters, names])
@@ -134,7 +136,7 @@ struct PythonRequest: Sendable {
         // Python reads one string of bytes faster than several numbers.
         var head = ByteWriter()
         let reads = lookups.flatMap { [$0.number, $0.owner.entryAndPath(in: process).0, $0.block] }
-        for word in [number, flags.rawValue, target, block, lookups.count] + reads + released {
+        for word in [number, flags.rawValue, target, block, caller, lookups.count] + reads + released {
             head.uint64(UInt64(truncatingIfNeeded: word))
         }
         let all = (lookups.map(\.name) + path).map { NeutralValue.string($0) }

@@ -74,11 +74,14 @@ import Testing
         #expect(await failureText { for try await _ in mapped {} }.contains("the shelf is empty"))
     }
 
-    @Test func `A closure lives as long as Python keeps it`() async throws {
-        weak var watched: PythonFunction?
+    @Test func `A closure lives as long as either language keeps it`() async throws {
+        final class Captured: Sendable { let step = 1 }
+        weak var watched: Captured?
         do {
-            let function = PythonFunction { (x: Int) in x + 1 }
-            watched = function
+            let captured = Captured()
+            let function = PythonFunction { (x: Int) in x + captured.step }
+            watched = captured
+            #expect(try await python.import("weakref").ref(function)()(2).value() == 3)
             try await module.kept.append(function)
             #expect(try await module.kept.hasElement(function))
         }

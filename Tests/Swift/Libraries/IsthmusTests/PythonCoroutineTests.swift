@@ -140,6 +140,41 @@ import Testing
         #expect(try await ending { _ in await python.close() }.contains("it was closed"))
     }
 
+    @Test func `A cancelled call loses no result, and a Swift task is one asyncio task`() async throws {
+        let module = try await PythonInterpreter.shared.makeModule(
+            "import asyncio\nqueue = asyncio.Queue()\nasync def task(): return asyncio.current_task()")
+        let own = try await module.task()
+        for number in 0..<10 {
+            let call = Task { try await module.queue.get().value(as: Int.self) }
+            try await eventually("it waits") { try await module.queue._getters.isTruthy() }
+            try await module.queue.put_nowait(number)
+            call.cancel()
+            let taken = try? await call.value
+            #expect(try await (taken == nil ? module.queue.get_nowait().value() : taken) == number)
+        }
+        #expect(try await own.isIdentical(to: module.task()))
+        #expect(try await !own.isIdentical(to: Task { try await module.task() }.value))
+    }
+
+    @Test func `Greenlets call closures, and a coroutine makes way after its closure`() async throws {
+        let module = try await PythonInterpreter.shared.makeModule(
+            """
+            import asyncio
+            from sqlalchemy.util.concurrency import await_only, greenlet_spawn
+            def pause(n): return await_only(asyncio.sleep(0.01 * n, n))
+            queue = asyncio.Queue()
+            async def later(f): await asyncio.sleep(0.001); f(); return await queue.get()
+            """)
+        let closure = PythonFunction { try await module.pause($0) }
+        async let first: Int = module.greenlet_spawn(closure, 1).value()
+        async let second: Int = module.greenlet_spawn(closure, 2).value()
+        #expect(try await [module.greenlet_spawn(closure, 3).value(), first, second] == [3, 1, 2])
+        async let item: Int = module.later(PythonFunction { 0 }).value()
+        try await eventually("it waits") { try await module.queue._getters.isTruthy() }
+        try await module.queue.put(7)
+        #expect(try await item == 7)
+    }
+
     @Test func `Shutting down waits for coroutines`() async throws {
         let client = try await Client(connecting: SharedCluster.client.address)
         let module = try await client.python.makeModule(

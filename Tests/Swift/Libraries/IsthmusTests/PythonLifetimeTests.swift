@@ -158,8 +158,9 @@ import Testing
         let list = try await client.python.list()
         weak var watched: PythonFunction?
         do {
-            let function = PythonFunction { list }
-            watched = function
+            let captured = PythonFunction { list }
+            let function = PythonFunction { captured }
+            watched = captured
             try await list.append(function)
         }
         await client.shutdown()

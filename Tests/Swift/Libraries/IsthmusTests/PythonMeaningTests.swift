@@ -84,6 +84,7 @@ func bothWays(
             a += 1
             a[..., 0] = -3
             note(alias[(a > 2) & (a % 2 == 0) | (0 >= a)], a[..., 1], a[1, ..., None], bool(a.sum() != 0))
+            note(a != None, a.sort() == None)
             """
         ) { module, note in
             var a = try await module.np.arange(6).reshape(2, 3)
@@ -93,6 +94,8 @@ func bothWays(
             let chosen = try await alias[(a > 2) & (a % 2 == 0) | (0 >= a)]
             let isNonzero: Bool = try await a.sum() != 0
             try await note(chosen, a[..., 1], a[1, ..., nil], isNonzero)
+            let isNone: Bool = try await a.sort() == nil
+            try await note(a != nil, isNone)
             #expect("\(a) \(a.shape) \(module)" == "<numpy.ndarray> <numpy.ndarray>.shape <module sample>")
         }
     }

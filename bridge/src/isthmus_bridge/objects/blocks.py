@@ -86,7 +86,7 @@ class Context:
             return False
         holders = [scope for scope, held in _holders.items() if held is lock]
         if isinstance(lock, threading.Semaphore):
-            return bool(holders) and lock._value == 0
+            return bool(holders) and vars(lock)["_value"] == 0
         return any(not isinstance(lock, _REENTRANT) or one not in self._scope.chain() for one in holders)
 
     def _run(self, method: Any, *args: Any) -> Any:

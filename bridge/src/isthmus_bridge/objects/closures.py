@@ -11,6 +11,7 @@ import atexit
 import inspect
 import itertools
 import os
+import sys
 import threading
 import types
 import weakref
@@ -20,7 +21,7 @@ import _isthmus
 from isthmus_bridge import calls, endings, executor, neutral
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
 from isthmus_bridge.objects import awaiting, running_loop, scopes, table, thrown
-from isthmus_bridge.objects.limits import STACK_RESERVE, WAITING_CALLS_MAX
+from isthmus_bridge.objects.limits import LOCK_POLL_SECONDS, STACK_RESERVE, WAITING_CALLS_MAX
 from isthmus_bridge.runtime import output, work
 
 if TYPE_CHECKING:
@@ -55,6 +56,7 @@ class _Callback:
     def __init__(self) -> None:
         self.number = next(_numbers)
         self.thread = threading.current_thread()
+        self.greenlet: Any = sys.modules["greenlet"].getcurrent() if "greenlet" in sys.modules else None
         self.call: _Call | None = None
 
 
@@ -75,6 +77,12 @@ class _Stack:
             or awaiting.is_running()
             or threading.current_thread() is not threading.main_thread()
         )
+
+    def is_in_other_greenlet(self, callback: _Callback) -> bool:
+        """Whether a closure was called by a sibling of this greenlet, which could go on before this one."""
+        own = callback.greenlet
+        others = [call.waiting.greenlet for call in self._calls if call.waiting] if own else []
+        return any(one and one is not own and one.parent and one.parent is own.parent for one in others)
 
     def run(self, number: int, perform: Callable[[], Any]) -> Any:
         """Make a call, during which any thread may call closures."""
@@ -103,6 +111,10 @@ class _Stack:
         with self._changed:
             call.is_open = False
             while call.waiting is not None:
+                if call.waiting.thread is threading.current_thread():
+                    # It could never go on, and Swift would take this result for that of another call.
+                    os.write(2, b"a call has ended while one of its greenlets waits for a Swift closure\n")
+                    os._exit(1)
                 try:
                     self._changed.wait()
                 except TaskCancelled as error:
@@ -195,17 +207,22 @@ class SwiftClosure:
         if kwargs and self._parameters and kwargs.keys() <= self.__signature__.parameters.keys():
             args, kwargs = self.__signature__.bind(*args, **kwargs).args, {}
         if self._parameters is not None and (kwargs or len(args) != self._parameters):
+            # Libraries recognise Python's words.
+            unknown = [name for name in kwargs if name not in self.__signature__.parameters]
+            got = f"an unexpected keyword argument {unknown[0]!r}" if unknown else f"{len(args)} arguments"
             raise TypeError(
-                f"the Swift closure has {self._parameters} parameters, but got {len(args)} arguments and the "
-                f"keywords {list(kwargs)}: change it, or use withParameters or PythonFunction.variadic"
+                f"the Swift closure has {self._parameters} parameters, but got {got}: change it, or use "
+                "withParameters or PythonFunction.variadic"
             )
         if os.getpid() != _PROCESS:
             raise RuntimeError("a Swift closure cannot be called in a child process: use threads")
         _check_depth()
         callback = _Callback()
+        while stack.is_in_other_greenlet(callback) and _pause_greenlet():
+            pass
         try:
             try:
-                with running_loop.hidden():
+                with running_loop.hidden(), awaiting.held():
                     answer = _ask(callback, self._number, [*args, *kwargs.values()], list(kwargs))
                 # Before another thread can end this task, after which Swift releases the objects in it.
                 parts = answer.parts()
@@ -231,11 +248,23 @@ class SwiftClosure:
 
 
 living: weakref.WeakValueDictionary[int, SwiftClosure] = weakref.WeakValueDictionary()
+held: dict[int, SwiftClosure] = {}
+"""Those that Swift still has. A library may refer to them only weakly."""
 
 
 def function(number: int, parameters: int | None, names: Sequence[str] = ()) -> SwiftClosure:
     """The closure with this number. It is the same object each time that Swift passes it."""
-    return living.get(number) or living.setdefault(number, SwiftClosure(number, parameters, names))
+    held[number] = living[number] = living.get(number) or SwiftClosure(number, parameters, names)
+    return held[number]
+
+
+def _pause_greenlet() -> bool:
+    """Let the event loop run, if this is a greenlet of SQLAlchemy. Returns whether it is."""
+    concurrency = sys.modules.get("sqlalchemy.util.concurrency")
+    if concurrency is None or not concurrency.in_greenlet():
+        return False
+    concurrency.await_only(sys.modules["asyncio"].sleep(LOCK_POLL_SECONDS))
+    return True
 
 
 def _check_depth(frames: int = STACK_RESERVE) -> None:

@@ -67,8 +67,8 @@ def copy_of_handle(number: int, path: list[str]) -> Any:
 
 
 def call(head: bytes, path: Any, /, *given: Any, **kwargs: Any) -> Any:
-    """A request of release 7e748c0a, whose head lacks the block and the lookups."""
-    return request(head[:24] + bytes(16) + head[24:], path, *given, **kwargs)
+    """A request of release 7e748c0a, whose head lacks the block, the caller and the lookups."""
+    return request(head[:24] + bytes(24) + head[24:], path, *given, **kwargs)
 
 
 def request(head: bytes, names: Any, /, *given: Any, **kwargs: Any) -> Any:
@@ -84,10 +84,12 @@ def request(head: bytes, names: Any, /, *given: Any, **kwargs: Any) -> Any:
 
 
 class _Request:
-    __slots__ = ("_args", "_block", "_kwargs", "_lookups", "_target", "flags", "number", "path")
+    __slots__ = ("_args", "_block", "_caller", "_kwargs", "_lookups", "_target", "flags", "number", "path")
 
     def __init__(self, head: bytes, names: list[str], args: Sequence[Any], kwargs: dict[str, Any]) -> None:
-        self.number, self.flags, self._target, self._block, count, *rest = memoryview(head).cast("q")
+        self.number, self.flags, self._target, self._block, self._caller, count, *rest = memoryview(
+            head
+        ).cast("q")
         released.extend(rest[3 * count :])
         self._lookups = zip(names[:count], rest[::3], rest[1::3], rest[2::3], strict=False)
         self.path, self._args, self._kwargs = names[count:], args, kwargs
@@ -110,19 +112,17 @@ class _Request:
             else:
                 value = self._run(scope, self._call)
             if type(value) is awaiting.Await:
-                job = value.start(scope, owns_block=bool(self.flags & OWNS_BLOCK))
+                job = value.start(scope, self._caller, owns_block=bool(self.flags & OWNS_BLOCK))
                 value = awaiting.result(job, self.number, may_suspend=not table.Client.is_old)
         except BaseException as error:
             thrown.remember(error, scope)
             awaitables.explain(error, objects.get(self._target))
-            if type(error) is RuntimeError and error.args == ("no running event loop",):
-                error.args = ("no running event loop: in Swift, make the call inside python.withEventLoop",)
+            running_loop.explain(error)
             raise
-        if value is SUSPENDED:
+        if value is SUSPENDED or value is table.STOPPED:
             return value
         if value is not EXHAUSTED and not self.flags & WANTS_VALUE:
             return table.keep(self.number, value)
-        table.forget_call(self.number)
         return value if value is EXHAUSTED else copies.reply(value)
 
     def _run(self, scope: scopes.Scope, function: Callable[..., Any], *args: Any) -> Any:

@@ -26,3 +26,6 @@ CLEANUP_SECONDS = 0.25
 
 LOCK_POLL_SECONDS = 0.005
 """How often a block looks whether another one has released its lock: a few round trips."""
+
+CALLERS_KEPT_MAX = 4096
+"""The Swift tasks whose asyncio tasks are kept, at some 3 KB each. Swift does not say when a task ends."""

@@ -25,8 +25,10 @@ class Loop(asyncio.SelectorEventLoop):
         super().__init__()
         self._is_done: Callable[[], object] = bool
         self._is_interrupted = False
+        self.holders: list[None] = []
+        """One for each closure that its code waits for. From a greenlet, the loop goes on meanwhile."""
 
-    def call_soon(self, *args: Any, **kwargs: Any) -> asyncio.Handle:
+    def call_soon(self, *args: Any, **kwargs: Any) -> asyncio.Handle:  # type: ignore[override]
         """Each step of a task passes here."""
         return super().call_soon(_in_scope, *args, **kwargs)
 
@@ -41,6 +43,11 @@ class Loop(asyncio.SelectorEventLoop):
     def check(self) -> None:
         """What `run_until` waits for may have happened."""
         if self._is_done():
+            self.stop()
+
+    def end_run(self) -> None:
+        """Let `run_until` return. A program that runs this loop itself is not disturbed."""
+        if self._is_done is not bool:
             self.stop()
 
     def run_until(
@@ -68,19 +75,22 @@ class Loop(asyncio.SelectorEventLoop):
             if seconds is not None:
                 undo.callback(self.call_later(seconds, self.stop).cancel)
             if yields:
-                self.add_reader(descriptor := _isthmus.watch_for_work(), self._interrupt)
+                descriptor = _isthmus.watch_for_work()
+                self.add_reader(descriptor, self._interrupt, descriptor)
                 undo.callback(self.remove_reader, descriptor)
             self._run()
         return self._is_interrupted
 
-    def _interrupt(self) -> None:
+    def _interrupt(self, descriptor: int) -> None:
+        self.remove_reader(descriptor)
         self._is_interrupted = True
         self.stop()
 
     def _run(self) -> None:
         if asyncio._get_running_loop() is None:
-            asyncio.set_event_loop(self)
             self.run_forever()
+            while self.holders:
+                self.run_forever()
         else:
             # A thread can only be in one loop.
             with ThreadPoolExecutor(1) as thread:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import collections
 import contextlib
+import contextvars
 import types
 from typing import TYPE_CHECKING, Any
 
@@ -35,24 +36,29 @@ class Job:
         self.when_done: list[Callable[[], object]] = []
 
     def take(self) -> Any:
-        """Return the result or raise the exception, and forget it: a traceback refers to this job."""
-        if self._outcome.pop():
-            raise self._outcome.pop()
-        return self._outcome.pop()
+        """Return the result, or raise the exception and forget it: its traceback refers to this job."""
+        if self.has_result():
+            return self._outcome[0]
+        del self._outcome[1:]
+        raise self._outcome.pop()
+
+    def has_result(self) -> bool:
+        """Whether it has ended without an exception."""
+        return self._outcome[1:] == [False]
 
     def end(self, outcome: Any, *, has_failed: bool) -> None:
         """Record the outcome."""
         if type(self._awaitable) is types.CoroutineType:
             # It has not begun, and would warn of that.
             self._awaitable.close()
-        self._awaitable, self._outcome, self.is_done = None, [outcome, has_failed], True
+        self._awaitable, self._outcome[:], self.is_done = None, [outcome, has_failed], True
         while self.when_done:
             self.when_done.pop()()
         self.runner.loop.check()
 
     def discard(self) -> None:
         """Cancel it, because nobody waits for it."""
-        self.when_done.append(lambda: self._outcome.clear())
+        self.when_done.append(self._outcome.clear)
         self._outcome.clear()
         self.runner.cancel(self)
 
@@ -91,7 +97,7 @@ class Runner:
         self._interruption: asyncio.CancelledError | None = None
         self._wake: asyncio.Future[None] | None = None
         self._is_closed = False
-        self.task = loop.create_task(self._serve())
+        self.task = contextvars.Context().run(loop.create_task, self._serve())
         _tasks.add(self.task)
         self.task.add_done_callback(self._ended)
 
@@ -101,6 +107,10 @@ class Runner:
         self._rouse()
         if self.task.done():
             self.loop.call_soon(self._ended, self.task)
+
+    def is_free(self) -> bool:
+        """Whether a new job would begin at once, and undisturbed."""
+        return not (self._jobs or self._running or self._interruption or self.task.done())
 
     def close(self) -> None:
         """End after the jobs that it has."""
@@ -129,12 +139,15 @@ class Runner:
                 await self._do(self._jobs.popleft())
                 continue
             self._wake = self.loop.create_future()
+            # A program that waits for all tasks must not wait for this one, which only Swift can end.
+            asyncio._unregister_task(self.task)
             try:
                 await self._wake
             except asyncio.CancelledError as error:
                 self._interruption = error
                 for child in self.children:
                     child.runner.cancel(child)
+            asyncio._register_task(self.task)
 
     async def _do(self, job: Job) -> None:
         if not job.is_cleanup and (job.is_cancelled or self._interruption):

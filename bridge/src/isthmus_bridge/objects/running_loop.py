@@ -98,6 +98,16 @@ def hidden() -> Iterator[None]:
             _show(*shown[0])
 
 
+def explain(error: BaseException) -> None:
+    """Add Swift's remedy to an error of asyncio."""
+    text = str(error) if type(error) is RuntimeError else ""
+    if text == "no running event loop":
+        error.args = (f"{text}: in Swift, make the call inside python.withEventLoop",)
+    elif text.endswith(("different loop", "different event loop")) and awaiting.is_running():
+        remedy = "let the closure return, and await in a Swift task or an `async def`"
+        error.args = (f"{text}. A Swift closure blocks the loop that calls it: {remedy}",)
+
+
 def adapt(asyncio: Any) -> None:
     """Let `get_running_loop` give the loop to a call that nothing else could save."""
     usual = asyncio.get_running_loop
@@ -113,6 +123,9 @@ def adapt(asyncio: Any) -> None:
         return usual()
 
     asyncio.get_running_loop = asyncio.events.get_running_loop = get_running_loop
+    if scopes.is_main_thread():
+        # Otherwise `get_event_loop` would make a loop that never runs.
+        asyncio.set_event_loop(awaiting.free_loop())
 
 
 def _would_end_call(frame: FrameType | None) -> bool:

@@ -44,6 +44,7 @@ VALUE, CALLBACK = 1, 3
 EXHAUSTED = neutral.Packed(neutral.pack([2, None]))
 LATER = neutral.Packed(neutral.pack([4, None]))
 SUSPENDED = neutral.Packed(neutral.pack([5, None]))
+STOPPED = neutral.Packed(neutral.pack([6, None]))
 OPAQUE: list[Any] = []
 """The form of an object whose value does not come with its handle."""
 
@@ -78,17 +79,10 @@ def free() -> None:
 def keep(number: int, value: Any) -> Any:
     """Keep an object for a handle. Returns its `form_of`, or a list with its summary."""
     if value is None or type(value) is bool:
-        forget_call(number)
         return value
     objects[number] = value
     form = form_of(value)
     return [_summary(value)] if form is OPAQUE and not Client.is_old else form
-
-
-def forget_call(number: int) -> None:
-    """A call has ended without an entry, so Swift will not release its number."""
-    entered.pop(number, None)
-    when_freed.pop(number, None)
 
 
 def _summary(value: Any) -> str:

@@ -15,7 +15,7 @@ from isthmus_bridge.objects import awaitables, awaiting, blocks, closures, itera
 
 set_attribute, delete_attribute, length, represent = setattr, delattr, len, repr
 iterate, advance, read = iteration.iterate, iteration.advance, iteration.read
-Context, resume = blocks.Context, awaiting.resume
+Context, resume, recover = blocks.Context, awaiting.resume, awaiting.recover
 
 
 def import_module(name: str) -> Any:
@@ -81,6 +81,8 @@ def make_class(name: str, bases: list[Any], members: dict[str, Any]) -> type:
 
 def tidy(idle: list[int], seconds: float = 0) -> dict[str, Any]:
     """Let threads call their closures, run the event loop, and say which closures Python has dropped."""
+    for number in idle:
+        closures.held.pop(number, None)
     served = closures.stack.serve_threads()
     return {
         **(awaiting.run_loop(0 if served else seconds) if seconds else {}),
