@@ -70,6 +70,44 @@ def test_a_package_is_read_as_a_type_checker_reads_it() -> None:
     assert not Path("ran").exists()
 
 
+def test_what_only_type_checkers_see_is_bound_and_counted() -> None:
+    Path("lib").mkdir()
+    Path("lib/fast.py").write_text("class Clock:\n    def shift(self, *args): ...\nlog = object()")
+    Path("lib/fast.pyi").write_text(
+        "class _Base:\n    def shift(self, by: int) -> int: ...\nclass Clock(_Base): ...\n"
+        "class Log:\n    def info(self) -> None: ...\nlog: Log"
+    )
+    Path("lib/__init__.py").write_text("""
+from typing import TYPE_CHECKING, Callable, Protocol
+class _Bound:
+    def __init__(self, *function): ...
+    def __get__(self, instance, owner): ...
+class Store:
+    if TYPE_CHECKING:
+        def put(self, item: int) -> str: ...
+        def take(self) -> int: ...
+    else:
+        put = take = _Bound()
+    @_Bound
+    def size(self) -> int: ...
+    @_Bound
+    def hidden(self, item: int) -> int: ...
+class Less(Protocol):
+    def __lt__(self, other): ...
+class More(Protocol):
+    def __gt__(self, other): ...
+def sort(key: Callable[[str], Less | More]) -> None: ...
+""")
+    text = run(*GENERATOR, "lib")
+    assert "func put(item: Int) async throws -> String" in text
+    assert 'PythonBinding("take"' in text
+    assert 'PythonBinding(get: "size")' in text
+    assert "func shift(by: Int" in text
+    assert "-> any LessOrMoreMember" in text
+    assert "extension String: Lib.LessOrMoreMember" in text
+    assert "Typed: 5 of 6 " in text
+
+
 def test_the_verb_writes_and_checks() -> None:
     # It must not hide the module of that name from the generator.
     Path("difflib.py").write_text("raise SystemExit(9)")
@@ -118,6 +156,7 @@ def test_handles_are_listed_for_a_file_in_a_package() -> None:
     listing = run(*GENERATOR, "app/client.py", "-o", "C.swift").splitlines()[1:]
     assert listing == [
         "Typed: 0 of 1 functions and methods with complete hints, 0 of them with a class of another package.",
+        "Without complete hints: 1 more.",
         "Handles:",
         "  f, parameter a: no hint",
         "  g, parameter a: Absent has no mapping",

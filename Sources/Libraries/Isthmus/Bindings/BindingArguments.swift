@@ -18,6 +18,30 @@ extension PythonBinding {
     /// The default of a parameter without a Swift type: the argument is left out.
     public static var omitted: Any { Omitted() }
 
+    /// A dictionary literal that keeps its order, also as the argument of a task.
+    public struct Ordered<Value: Encodable & Sendable>: Encodable, Sendable {
+        private let pairs: [(String, Value)]
+
+        /// As in Python, a repeated key has its last value.
+        public init(_ pairs: KeyValuePairs<some StringProtocol, Value>) {
+            self.pairs = pairs.map { (String($0.key), $0.value) }
+        }
+
+        /// Writes the entries in their order.
+        public func encode(to encoder: any Encoder) throws {
+            var container = encoder.container(keyedBy: TextKey.self)
+            for (key, value) in pairs { try container.encode(value, forKey: TextKey(stringValue: key)) }
+        }
+    }
+
+    private struct TextKey: CodingKey {
+        let stringValue: String
+        var intValue: Int? { nil }
+
+        init(stringValue: String) { self.stringValue = stringValue }
+        init?(intValue: Int) { nil }
+    }
+
     /// What is passed for one Python parameter. It is positional if it has no keyword.
     public struct Argument {
         let entries: [(keyword: String?, value: Any?)]

@@ -1,3 +1,5 @@
+import Wire
+
 extension PythonBinding {
     /// An argument, or a part of one, with the Python type to make of it. The hints of the running function
     /// would not do: compiled functions and attributes have none, and only Swift knows the case of a union.
@@ -31,11 +33,16 @@ extension PythonBinding {
             Part(kind: "list", details: [path, values.map { part($0).recipe }])
         }
 
-        /// A mapping of the class at this path. The part of an entry is a tuple.
+        /// A mapping of the class at this path. The part of an entry is a tuple. A `Dictionary` is sorted
+        /// as it is for a handle, because its order differs from run to run.
         public static func map<Entries: Sequence>(
             _ path: String, _ entries: Entries, _ part: (Entries.Element) -> Part
         ) -> Part {
-            Part(kind: "map", details: [path, entries.map { part($0).recipe }])
+            var recipes = entries.map { part($0).recipe }
+            if let keys = (entries as? any Keyed)?.neutralKeys {
+                recipes = zip(keys, recipes).sorted { $0.0.precedes($1.0) }.map(\.1)
+            }
+            return Part(kind: "map", details: [path, recipes])
         }
 
         /// A `TypedDict`, without the keys whose part is nil.
@@ -74,6 +81,18 @@ extension PythonBinding {
     public protocol Composite: Sendable {
         /// What Python makes of it.
         var pythonPart: Part { get }
+    }
+}
+
+private protocol Keyed {
+    var neutralKeys: [NeutralValue] { get }
+}
+
+extension Dictionary: Keyed {
+    /// A key that cannot be encoded is reported when the part is sent.
+    fileprivate var neutralKeys: [NeutralValue] {
+        let arguments = PythonArguments()
+        return keys.map { (try? arguments.encode($0, "a key")) ?? .null }
     }
 }
 

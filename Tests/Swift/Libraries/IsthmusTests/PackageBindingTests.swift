@@ -65,6 +65,25 @@ import Testing
         #expect(await failure { try await zoo.find(names: ["wrong"]) }.contains("Animal or Dog, found int 1"))
     }
 
+    @Test func `A literal keeps its order, and a dictionary is sorted`() async throws {
+        for options in [nil, TaskOptions()] {
+            let found = try await zoo.fast.counts(["b": 0, "a": 2, "b": 1], options: options)
+            #expect(found == "{'b': 1, 'a': 2}")
+        }
+        let mixed = try await zoo.fast.table(entries: ["b": 1, "c": [true], "a": 2.0])
+        #expect(mixed == "{'b': 1, 'c': [True], 'a': 2.0}")
+        #expect(try await zoo.fast.table(entries: [:]) == "{}")
+        let entries = ["e": 1, "d": 2, "c": 3, "b": 4, "a": 5]
+        let sorted = "{'a': 5, 'b': 4, 'c': 3, 'd': 2, 'e': 1}"
+        #expect(try await zoo.fast.counts(entries, options: TaskOptions()) == sorted)
+        #expect(try await zoo.fast.table(entries: entries) == sorted)
+        #expect(try await zoo.fast.table(entries: ["in": entries]) == "{'in': \(sorted)}")
+    }
+
+    @Test func `A closure is a plain function if an overload takes one`() async throws {
+        #expect(try await zoo.fast.watch(sink: {}) == false)
+    }
+
     @Test func `A stub gives types, overloads and the forms of arguments`() async throws {
         let order = try await zoo.fast.describe(.init(sizes: [1], note: nil))
         #expect(order == "{'sizes': frozenset({1}), 'note': None}")

@@ -2,7 +2,7 @@
 // Format 2.
 // swift-format-ignore-file
 //
-// Typed: 14 of 15 functions and methods with complete hints, 0 of them with a class of another package.
+// Typed: 15 of 16 functions and methods with complete hints, 0 of them with a class of another package.
 // Handles:
 //   Pen.light, result: Missing has no mapping
 //   Pen, parameter light: Missing has no mapping
@@ -121,6 +121,25 @@ struct Zoo: Sendable {
         ///
         /// For many object types, including most builtins, eval(repr(obj)) == obj.
         @discardableResult
+        func counts(
+            _ entries: Swift.KeyValuePairs<some Swift.StringProtocol & Sendable, Int>,
+            options: TaskOptions? = nil
+        ) async throws -> String {
+            try await PythonBinding("counts", [
+                .pass(PythonBinding.Ordered(entries))
+            ]).value(String.self, at: self.pythonPlace, options)
+        }
+
+        @_disfavoredOverload
+        @discardableResult
+        func counts(_ entries: [String: Int], options: TaskOptions? = nil) async throws -> String {
+            try await PythonBinding("counts", [
+                .pass(entries)
+            ]).value(String.self, at: self.pythonPlace, options)
+        }
+
+        /// Return the canonical string representation of the object.
+        @discardableResult
         func describe(_ order: Order) async throws -> String {
             try await PythonBinding("describe", [
                 .make(order, { $0.pythonPart })
@@ -158,6 +177,32 @@ struct Zoo: Sendable {
 
         /// Return the canonical string representation of the object.
         @discardableResult
+        func table(
+            entries: Swift.KeyValuePairs<some Swift.StringProtocol & Sendable, (any Sendable)?>
+        ) async throws -> String {
+            try await PythonBinding("table", [
+                .make(entries, { .map("builtins:dict", $0, { .tuple([.plain($0.0), .plain($0.1)]) }) })
+            ]).value(String.self, at: self.pythonPlace)
+        }
+
+        @_disfavoredOverload
+        @discardableResult
+        func table(entries: [String: DynamicValue], options: TaskOptions? = nil) async throws -> String {
+            try await PythonBinding("table", [
+                .pass(entries)
+            ]).value(String.self, at: self.pythonPlace, options)
+        }
+
+        @_disfavoredOverload
+        @discardableResult
+        func table(entries: [String: (any Sendable)?]) async throws -> String {
+            try await PythonBinding("table", [
+                .make(entries, { .map("builtins:dict", $0, { .tuple([.plain($0.0), .plain($0.1)]) }) })
+            ]).value(String.self, at: self.pythonPlace)
+        }
+
+        /// Return the canonical string representation of the object.
+        @discardableResult
         func text(_ value: DoubleOrString, options: TaskOptions? = nil) async throws -> String {
             try await PythonBinding("text", [
                 .pass(value)
@@ -170,6 +215,36 @@ struct Zoo: Sendable {
             try await PythonBinding("text", [
                 .pass(value)
             ]).value(String.self, at: self.pythonPlace, options)
+        }
+
+        @discardableResult
+        func watch(sink: CallableOrString) async throws -> Bool {
+            try await PythonBinding("watch", [
+                .make(sink, { $0.pythonPart })
+            ]).value(Bool.self, at: self.pythonPlace)
+        }
+
+        @discardableResult
+        func watch(sink: @escaping @Sendable () async throws -> Void) async throws -> Bool {
+            try await PythonBinding("watch", [
+                .make(sink, { .function($0, "['tuple']", isAsync: false, { _f, _c in try await _f(); return .plain(nil) }) })
+            ]).value(Bool.self, at: self.pythonPlace)
+        }
+
+        @_disfavoredOverload
+        @discardableResult
+        func watch(sink: any CallableOrStringMember) async throws -> Bool {
+            try await PythonBinding("watch", [
+                .make(sink as any CallableOrStringMember, { .plain($0) })
+            ]).value(Bool.self, at: self.pythonPlace)
+        }
+
+        @_disfavoredOverload
+        @discardableResult
+        func watch(sink: any PythonBinding.Callable) async throws -> Bool {
+            try await PythonBinding("watch", [
+                .make(sink as any PythonBinding.Callable, { .plain($0) })
+            ]).value(Bool.self, at: self.pythonPlace)
         }
     }
 
@@ -434,6 +509,21 @@ struct Zoo: Sendable {
         }
     }
 
+    /// `Callable[tuple, None] | str`
+    indirect enum CallableOrString: PythonBinding.Composite, ExpressibleByStringInterpolation {
+        case callable(@Sendable () async throws -> Void)
+        case string(String)
+
+        init(stringLiteral value: String) { self = .string(value) }
+
+        var pythonPart: PythonBinding.Part {
+            switch self {
+            case .callable(let value): .function(value, "['tuple']", isAsync: false, { _f, _c in try await _f(); return .plain(nil) })
+            case .string(let value): .plain(value)
+            }
+        }
+    }
+
     struct Ticket: Codable, Hashable, Sendable {
         var price: Int
 
@@ -523,6 +613,7 @@ struct Zoo: Sendable {
     protocol AnyAnimal: Sendable {}
     protocol DogOrDictOrTupleMember: Sendable {}
     protocol DoubleOrStringMember: Encodable, Sendable {}
+    protocol CallableOrStringMember: Sendable {}
 }
 
 extension Zoo.DoubleOrString: ExpressibleByStringInterpolation, ExpressibleByFloatLiteral, ExpressibleByIntegerLiteral {
@@ -548,3 +639,5 @@ extension Zoo.DoubleOrString: Zoo.DoubleOrStringMember {}
 extension Double: Zoo.DoubleOrStringMember {}
 extension String: Zoo.DoubleOrStringMember {}
 extension Int: Zoo.DoubleOrStringMember {}
+extension Zoo.CallableOrString: Zoo.CallableOrStringMember {}
+extension String: Zoo.CallableOrStringMember {}

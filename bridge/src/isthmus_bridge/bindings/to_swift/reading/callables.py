@@ -13,7 +13,14 @@ from typing import Any, Final, NamedTuple
 
 from isthmus_bridge.bindings.to_swift import defaults
 from isthmus_bridge.bindings.to_swift.reading import sources
-from isthmus_bridge.bindings.to_swift.reading.annotations import SELF, Reader, either, replaced, variables_in
+from isthmus_bridge.bindings.to_swift.reading.annotations import (
+    SELF,
+    Reader,
+    either,
+    replaced,
+    unknown,
+    variables_in,
+)
 from isthmus_bridge.bindings.to_swift.reading.sources import FUNCTIONS, Definition, decorators
 from isthmus_bridge.hints import records, signatures
 from isthmus_bridge.hints.forms import NONE, Hint
@@ -53,6 +60,11 @@ class Overload:
     knows_defaults: bool = False
     """Whether the bridge can put in the default of an argument that is left out before another."""
 
+    @property
+    def is_complete(self) -> bool:
+        """Whether no hint is missing."""
+        return self.result is not None and all(one.hint for one in self.inputs)
+
     def replacing(self, meanings: abc.Mapping[Any, Hint]) -> Overload:
         """With these type variables replaced."""
         inputs = tuple(one._replace(hint=one.hint and replaced(one.hint, meanings)) for one in self.inputs)
@@ -89,15 +101,13 @@ def overloads(value: Any, found: Any, owner: type | None = None, skipped: int = 
     declared = [one for one in (followed(found), sources.definition_of(function or value)) if one]
     for one in declared:
         nodes = [node for node in one.nodes if isinstance(node, FUNCTIONS)]
-        chosen = [node for node in nodes if "overload" in decorators(node)] or nodes[
-            : one.body.source.is_stub
-        ]
+        chosen = [node for node in nodes if "overload" in decorators(node)] or nodes[: one.is_declaration]
         # A decorator of a source may take other parameters than its function.
         if chosen and (one is declared[0] or not given) and not isinstance(value, functools.partial):
             count = skipped or given * bool(one.body.path)
             return [_beside(written(node, _reader(one, owner), count), running) for node in chosen]
     if running is None:
-        return [ANYTHING]
+        return [marking_losses(ANYTHING, followed(found), skipped)]
     line = getattr(getattr(function, "__code__", None), "co_firstlineno", 0)
     for one in declared:
         for node in one.nodes:
@@ -112,7 +122,18 @@ def overloads(value: Any, found: Any, owner: type | None = None, skipped: int = 
             result = Hint(CONTEXT, result.args[:1])
         elif result.origin in (abc.Iterable, abc.AsyncIterable):
             result = Hint(abc.Iterator if result.origin is abc.Iterable else abc.AsyncIterator, result.args)
-    return [dataclasses.replace(running, result=result)]
+    return [marking_losses(dataclasses.replace(running, result=result), followed(found), skipped)]
+
+
+def marking_losses(overload: Overload, found: Definition | None, skipped: int) -> Overload:
+    """A function whose hints a decorator hides must count as untyped, and not as one without hints."""
+    if overload.is_complete or found is None or not isinstance(node := found.nodes[0], FUNCTIONS):
+        return overload
+    if not written(node, Reader(found.body), skipped).is_complete:
+        return overload
+    lost = unknown("a hint behind a decorator")
+    inputs = tuple(one._replace(hint=one.hint or lost) for one in overload.inputs)
+    return Overload(inputs, overload.result or lost, overload.knows_defaults)
 
 
 def _reader(found: Definition, owner: type | None) -> Reader:

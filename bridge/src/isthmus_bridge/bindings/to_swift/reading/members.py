@@ -44,6 +44,7 @@ SPECIAL: Final = {
 ENTRIES: Final = ("__aenter__", "__enter__")
 STEPS: Final = {"__next__": ("__iter__", Iterator), "__anext__": ("__aiter__", AsyncIterator)}
 _MARKERS: Final = ("Protocol", "Generic")
+_OF_METHODS: Final = spelling.words("abstractmethod classmethod final overload override staticmethod")
 _SCALARS: Final = (bool, int, float, str, bytes)
 
 
@@ -158,13 +159,28 @@ def _is_machinery(base: type, kind: type) -> bool:
     return base is not kind and home in ("builtins", "enum", "pydantic", "typing", "isthmus_bridge")
 
 
+def _in_stub(kind: type) -> set[str] | None:
+    text = sources.text_of(kind)
+    return set(text.body.bound) if text and text.body.source.is_stub else None
+
+
 @functools.cache
 def members_of(kind: type) -> dict[str, Method | Attribute]:
     """The public ones, and the special methods that Swift has names for."""
     found: dict[str, Method | Attribute] = {}
-    for base, meanings in lineage(kind).items():
-        for one in () if _is_machinery(base, kind) else _own(base):
-            known = found.get(one.name)
+    bases = {base: meanings for base, meanings in lineage(kind).items() if not _is_machinery(base, kind)}
+    left_to_bases: set[str] = set()
+    abouts: dict[str, str] = {}
+    for base, meanings in bases.items():
+        # A class may have a member itself when it runs, and inherit it in its stub.
+        if (declared := _in_stub(base)) is not None:
+            inherited = (_in_stub(one) or () for one in lineage(base) if one in bases)
+            left_to_bases = left_to_bases.union(*inherited) - declared
+        for own in _own(base):
+            if own.name in left_to_bases:
+                abouts.setdefault(own.name, own.about)
+                continue
+            one, known = own._replace(about=abouts.get(own.name) or own.about), found.get(own.name)
             if isinstance(one, Method):
                 overloads = [each.replacing(meanings) for each in one.overloads]
                 found.setdefault(one.name, one._replace(overloads=overloads))
@@ -220,12 +236,12 @@ def _member(kind: type, name: str, text: sources.ClassText | None) -> Method | A
     if isinstance(node, ast.ClassDef) and found == direct:
         return None
     if isinstance(value, (functools.partialmethod, functools.singledispatchmethod)):
-        return Method(name, [callables.ANYTHING], "", (kind, name))
+        return Method(name, [callables.marking_losses(callables.ANYTHING, found, 1)], "", (kind, name))
     if text and found and isinstance(node, FUNCTIONS):
         reader = Reader(found.body).inside(text.node)
-        if any(mark.endswith("property") for mark in marks) or not (value is None or callable(function)):
+        if _is_property(found, node, function):
             return _property(name, found, reader, value)
-        if value is None and not found.body.source.is_stub:
+        if value is None and not found.is_declaration:
             overloads = [callables.written(node, reader, "staticmethod" not in marks)]
             return Method(name, overloads, "", (kind, name))
     elif isinstance(value, (property, functools.cached_property)):
@@ -241,9 +257,24 @@ def _member(kind: type, name: str, text: sources.ClassText | None) -> Method | A
     has_no_self |= not isinstance(node, FUNCTIONS) and not hasattr(value, "__get__")
     is_static = is_wrapped or has_no_self or "classmethod" in marks
     is_static |= isinstance(value, types.ClassMethodDescriptorType)
-    about = "" if function is None else spelling.docstring(function)
+    about = spelling.docstring(function) if callable(function) else ""
+    if not callable(function) and isinstance(node, FUNCTIONS):
+        about = ast.get_docstring(node) or ""
     overloads = callables.overloads(function, found, kind, not has_no_self)
     return Method(name, overloads, about, (kind, name), is_static)
+
+
+def _is_property(found: Definition, node: ast.FunctionDef | ast.AsyncFunctionDef, value: Any) -> bool:
+    """A descriptor that is not callable may still give a method, which only the statement shows."""
+    marks = decorators(node)
+    if any(mark.endswith("property") for mark in marks):
+        return True
+    if value is None or callable(value):
+        return False
+    if inspect.isdatadescriptor(value) and not found.is_declaration:
+        return True
+    is_declared = found.is_declaration and marks <= _OF_METHODS and not inspect.isdatadescriptor(value)
+    return not (is_declared or callables.written(node, Reader(found.body), 1).inputs)
 
 
 def _property(name: str, found: Definition, reader: Reader, value: Any) -> Attribute:

@@ -43,6 +43,11 @@ class Definition(NamedTuple):
     name: str
     nodes: tuple[ast.stmt, ...]
 
+    @property
+    def is_declaration(self) -> bool:
+        """Whether it never runs, but tells type checkers about what does."""
+        return self.body.source.is_stub or self.nodes[0] in _only_checked
+
 
 class Outside(NamedTuple):
     """A name in a module whose text is not read. Without a name, this is a module of any kind."""
@@ -124,6 +129,7 @@ class Source:
 
 
 sources: dict[str, Source] = {}
+_only_checked: set[ast.stmt] = set()
 
 
 def source_of(name: str) -> Source:
@@ -170,7 +176,10 @@ def _flattened(statements: list[ast.stmt]) -> Iterator[ast.stmt]:
     for one in statements:
         if isinstance(one, ast.If):
             holds = _holds(one.test)
-            yield from _flattened(one.body * (holds is not False) + one.orelse * (holds is not True))
+            taken = list(_flattened(one.body * (holds is not False) + one.orelse * (holds is not True)))
+            if holds is not None and "TYPE_CHECKING" in ast.unparse(one.test):
+                _only_checked.update(taken)
+            yield from taken
         elif isinstance(one, ast.Try):
             handlers = [inner for handler in one.handlers for inner in handler.body]
             yield from _flattened([*one.body, *one.orelse, *handlers])

@@ -16,11 +16,15 @@ from isthmus_bridge.bindings.to_swift.writing import crossing
 from isthmus_bridge.bindings.to_swift.writing.crossing import ANYTHING, PLAIN, Crossing, Way
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, needs_building
 from isthmus_bridge.hints import records
-from isthmus_bridge.hints.forms import UNION, Hint
+from isthmus_bridge.hints.builders import MAPPINGS
+from isthmus_bridge.hints.forms import ANY, UNION, Hint
 
 
 class Call:
-    """A loose one takes a member in place of a required union, and a handle in place of a closure."""
+    """A loose one takes a member in place of a required union, and a handle in place of a closure.
+
+    An ordered one takes `KeyValuePairs` in place of a required dictionary.
+    """
 
     def __init__(
         self,
@@ -30,7 +34,9 @@ class Call:
         known: list[Variable],
         *,
         is_loose: bool = False,
+        is_ordered: bool = False,
     ) -> None:
+        self.is_ordered = is_ordered
         self.registry, self.overload, self.context, self.is_loose = registry, overload, context, is_loose
         self.names = spelling.Names()
         self.slots: list[tuple[str, Slot]] = []
@@ -41,7 +47,8 @@ class Call:
         """Whether a task could take the arguments."""
         names = self.names.members(one.name for one in overload.inputs)
         for one in overload.inputs:
-            way = Crossing(registry, f"{context}_{one.name}", is_loose=is_loose)
+            takes_any = is_ordered and may_be_ordered(one) and ANY in within(one.hint)
+            way = Crossing(registry, f"{context}_{one.name}", is_loose=is_loose or takes_any)
             self._add(one, names[one.name], way)
             self.note(f"parameter {one.name}", way, one.hint)
         hints = [*(one.hint for one in overload.inputs), overload.result]
@@ -98,7 +105,16 @@ class Call:
         self.may_have_gaps |= not (
             is_named or one.default is records.REQUIRED or self.overload.knows_defaults
         )
-        if hint and cross.is_copied(hint) and (hint == one.built_as or not needs_building(hint)):
+        is_copied = hint and cross.is_copied(hint) and (hint == one.built_as or not needs_building(hint))
+        if hint and self.is_ordered and may_be_ordered(one):
+            self.has_only_values &= bool(is_copied)
+            way = cross.sent(hint)
+            # Unless this is generic, Swift 6.3 takes even a disfavoured `Dictionary` for a labelled literal.
+            key, value = "some Swift.StringProtocol & Sendable", way.type.removeprefix("[String: ")[:-1]
+            slot = Slot(f"Swift.KeyValuePairs<{key}, {value}>", None, "")
+            pairs = f"PythonBinding.Ordered({name})" if cross.is_copied(hint) else name
+            argument = f".pass({pairs}{keyword})" if is_copied else f".make({pairs}{keyword}, {way.writer})"
+        elif hint and is_copied:
             slot, argument = self._value(one, hint, name, keyword, cross)
         else:
             self.has_only_values = False
@@ -157,12 +173,13 @@ class Call:
             return None
         if variables_in(inner) or (cross.is_copied(inner) and not are_values):
             return None
-        name, registry = cross.sent(inner).type, self.registry
-        if name not in registry.loose:
-            ways = map(cross.sent, [*inner.args, *[Hint(int)] * (Hint(float) in inner.args)])
-            kinds = [way.type for way in ways if way.template == PLAIN]
-            registry.loose[name] = registry.names.claim(f"{name}Member"), kinds, are_values
-        return f"any {registry.loose[name][0]}"
+        return cross.any_member(inner, are_values=are_values)
+
+
+def may_be_ordered(one: Input) -> bool:
+    """Whether it is a required mapping with texts as keys."""
+    hint = one.hint
+    return bool(one.is_required and hint and hint.origin in MAPPINGS and hint.arg(0) == Hint(str))
 
 
 def _is_function(hint: Hint) -> bool:

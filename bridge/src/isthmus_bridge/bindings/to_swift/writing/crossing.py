@@ -105,6 +105,11 @@ def awaited(hint: Hint) -> Hint:
     )
 
 
+def is_async(function: Hint) -> bool:
+    """Whether a `Callable` must return an awaitable."""
+    return function.arg(1).origin in (abc.Awaitable, abc.Coroutine)
+
+
 def is_tuple(hint: Hint) -> bool:
     """Whether Swift has a tuple of this length."""
     return hint.origin == FIXED and len(hint.args) > 1
@@ -278,12 +283,32 @@ class Crossing:
             return Way("any PythonBinding.Callable", PLAIN)
         ways = list(map(self.received, hint.arg(0).args)) if is_listed else _ALL_ARGUMENTS
         call = f"try await _f({', '.join(one.on('_c') for one in ways)})"
-        back = Way("Void", PLAIN) if result == NONE else self.sent(result)
+        back = Way("Void", PLAIN) if result == NONE else self._returned(result)
         body = f"{call}; return .plain(nil)" if result == NONE else f"let _v = {call}; return {back.on('_v')}"
-        is_async = str(hint.arg(1).origin in (abc.Awaitable, abc.Coroutine)).lower()
+        flag = str(is_async(hint)).lower()
         shape = text(["tuple", *(one.shape for one in ways)] if is_listed else ["any"])
-        template = f".function({HOLE}, {shape}, isAsync: {is_async}, {{ _f, _c in {body} }})"
+        template = f".function({HOLE}, {shape}, isAsync: {flag}, {{ _f, _c in {body} }})"
         return Way(_closure(ways, back), template)
+
+    def _returned(self, hint: Hint) -> Way:
+        """What a closure returns. Among protocols, such as those of sortable values, a case says nothing."""
+        inner = hint.without_none()
+        kinds = (
+            [one.origin for one in inner.args] if inner.origin == UNION and not variables_in(inner) else []
+        )
+        if not kinds or not all(isinstance(one, type) and members.is_protocol(one) for one in kinds):
+            return self.sent(hint)
+        kind = self.any_member(inner, are_values=False)
+        return Way(optional(kind) if hint.is_optional else kind, PLAIN)
+
+    def any_member(self, hint: Hint, *, are_values: bool) -> str:
+        """The type that takes a union, and those of its members that need no building."""
+        name, registry = self.sent(hint).type, self.registry
+        if name not in registry.loose:
+            ways = map(self.sent, [*hint.args, *[Hint(int)] * (Hint(float) in hint.args)])
+            kinds = [way.type for way in ways if way.template == PLAIN]
+            registry.loose[name] = registry.names.claim(f"{name}Member"), kinds, are_values
+        return f"any {registry.loose[name][0]}"
 
     def _received_function(self, hint: Hint) -> Way:
         ways, result = list(map(self.sent, hint.arg(0).args)), awaited(hint.arg(1))

@@ -65,10 +65,12 @@ def generate(path: str, module: ModuleType, name: str | None = None) -> tuple[st
 
 
 def _summary(registry: Registry) -> list[str]:
-    grades, total = collections.Counter(registry.counted.values()), len(registry.counted)
+    grades = collections.Counter(registry.counted.values())
+    total = len(registry.counted) - grades["unhinted"]
     return [
         f"Typed: {total - grades['untyped']} of {total} functions and methods with complete hints, "
-        f"{grades['foreign']} of them with a class of another package."
+        f"{grades['foreign']} of them with a class of another package.",
+        *[f"Without complete hints: {grades['unhinted']} more."] * bool(grades["unhinted"]),
     ]
 
 

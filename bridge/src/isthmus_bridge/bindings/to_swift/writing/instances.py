@@ -31,12 +31,17 @@ def declare(registry: Registry, kind: type) -> list[str]:
         )
     found, known = _with_iteration(kind), members.parameters_of(kind)
     entries = [found.pop(one) for one in ENTRIES if one in found]
-    holder = Holder(registry, f"{name}.", known, has_tasks=False, is_public=kind in registry.exported)
+    holder = Holder(registry, f"{name}.", known, has_tasks=False)
     exists = shape[0] == "class"
     constructor = members.constructor_of(kind) if exists and not inspect.isabstract(kind) else None
-    if constructor and holder.is_public and Hint(kind) not in registry.declared:
+    if constructor and kind in registry.exported and Hint(kind) not in registry.declared:
         called = [one for one in found.values() if isinstance(one, Method) and one.name not in SPECIAL]
-        calls = (call for one in (constructor, *called) for call, _ in holder.calls(one) if not call.is_loose)
+        calls = (
+            call
+            for one in (constructor, *called)
+            for call, _ in holder.calls(one)
+            if not (call.is_loose or call.is_ordered)
+        )
         holder.has_tasks = "." not in path.partition(":")[2] and all(map(methods.can_be_task, calls))
     scope = spelling.Names(["pythonPlace", "pythonShape"])
     parts = holder.declare(found, scope)

@@ -13,7 +13,7 @@ from isthmus_bridge.bindings.to_swift.reading.callables import Input, Overload
 from isthmus_bridge.bindings.to_swift.reading.members import SPECIAL, Attribute, Method
 from isthmus_bridge.bindings.to_swift.spelling import block, comment, quoted
 from isthmus_bridge.bindings.to_swift.writing import crossing, overloads
-from isthmus_bridge.bindings.to_swift.writing.calls import Call
+from isthmus_bridge.bindings.to_swift.writing.calls import Call, may_be_ordered
 from isthmus_bridge.bindings.to_swift.writing.crossing import Crossing
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, is_value
 from isthmus_bridge.hints.forms import NONE, Hint
@@ -30,7 +30,6 @@ class Holder:
     """What comes before the name of a member in a note."""
     known: list[Variable]
     has_tasks: bool
-    is_public: bool = True
     static_path: str = ""
     """Where the class is, if this declares its static members."""
     is_module: bool = False
@@ -39,19 +38,34 @@ class Holder:
         """The Swift overloads, with their attributes."""
         context = self.prefix + method.name.removeprefix("__init__")
         distinct: dict[str, Call] = {}
-        for one in overloads.prepared(self.registry, method.overloads, self.known):
+        written = overloads.prepared(self.registry, method.overloads, self.known)
+        forms = [overloads.synchronous_forms(one, written) for one in written]
+        last = [one for one, rivals in zip(written, forms, strict=True) if rivals and overloads.awaits(one)]
+        added = [one for rivals in forms for one in rivals if one not in written]
+        declared = set()
+        for one in [*(one for one in written if one not in last), *added, *last]:
             call = Call(self.registry, one, context, self.known)
             if earlier := distinct.get(identity := call.identity()):
                 call = Call(self.registry, overloads.merged(earlier.overload, one), context, self.known)
             distinct[identity] = call
-        for call in list(distinct.values()):
+            if one not in added:
+                declared.add(identity)
+        for call in [one for identity, one in distinct.items() if identity in declared]:
             loose = Call(self.registry, call.overload, context, self.known, is_loose=True)
             distinct.setdefault(loose.identity(), loose)
+        if has_ordered := len(written) == 1 and not added and _may_add_ordered(list(distinct.values())):
+            ordered = Call(self.registry, written[0], context, self.known, is_ordered=True)
+            # An actor could not take it.
+            if has_ordered := ordered.has_only_values or self.is_module or not self.has_tasks:
+                yield ordered, []
         seen = set()
         for call in distinct.values():
             # As in Python, the first overload that fits is taken.
             required = call.identity(only_required=True)
-            yield call, [DISFAVOURED] * (call.is_loose or required in seen)
+            yield (
+                call,
+                [DISFAVOURED] * (call.is_loose or has_ordered or call.overload in last or required in seen),
+            )
             seen.add(required)
 
     def count(self, method: Method, calls: list[Call]) -> None:
@@ -60,15 +74,15 @@ class Holder:
         problems = dict.fromkeys(one for call in calls for one in call.problems)
         name = f"{self.prefix}{method.name}".removesuffix(".__init__")
         self.registry.handles += [f"{name}, {one}" for one in problems]
-        is_complete = all(one.result and all(each.hint for each in one.inputs) for one in method.overloads)
+        is_complete = all(one.is_complete for one in method.overloads)
         is_named = (
             method.name[0] != "_"
             or method.name == "__call__"
             or (method.name == "__init__" and method.overloads[0].inputs)
         )
-        if is_complete and is_named and self.is_public and method.identity is not None:
+        if is_named and method.identity is not None:
             grade = "untyped" if problems else "foreign" if any(one.has_foreign for one in calls) else "typed"
-            self.registry.counted.setdefault(method.identity, grade)
+            self.registry.counted.setdefault(method.identity, grade if is_complete else "unhinted")
 
     def declare(self, members: dict[str, Method | Attribute], scope: spelling.Names) -> list[list[str]]:
         """Python's names come first: ours give way."""
@@ -101,17 +115,28 @@ class Holder:
                 options = call.names.claim("options", "taskOptions")
             for kind, ending, has_options in _endings(call, place, options):
                 is_stream = kind.startswith(("RemoteStream<", "AsyncThrowingStream<"))
-                marks = [DISFAVOURED] if is_stream and has_options else attributes
+                # If it were disfavoured, it would lose to the one with a dictionary.
+                default = "" if is_stream and call.is_ordered else " = nil"
+                marks = [DISFAVOURED] if is_stream and has_options and default else attributes
                 # Python's results are often ignored. But a stream or a context does nothing by itself.
                 is_lazy = is_stream or kind.startswith("PythonBinding.Context")
                 marks = marks + ["@discardableResult"] * bool(kind and not is_lazy and not label)
-                shown = parameters + [f"{options}: TaskOptions? = nil"] * has_options
+                shown = parameters + [f"{options}: TaskOptions?{default}"] * has_options
                 head = call.head(f"{'static ' * bool(self.static_path)}func {name}", shown, kind)
                 body = call.expression(method.name, "" if kind else "_ = ", ending, label)
                 parts.append([*([] if parts else about(method, call)), *marks, *block(head, body)])
         if label != "set: ":
             self.count(method, [call for call, _ in calls])
         return parts
+
+
+def _may_add_ordered(calls: list[Call]) -> bool:
+    """A literal is a `Dictionary` unless all these are disfavoured, so only mappings may tell them apart."""
+    inputs = calls[0].overload.inputs
+    slots = zip(inputs, calls[0].slots, calls[-1].slots, strict=True)
+    return any(map(may_be_ordered, inputs)) and all(
+        may_be_ordered(one) or strict == loose for one, strict, loose in slots
+    )
 
 
 def _unlabelled(method: Method) -> Method:

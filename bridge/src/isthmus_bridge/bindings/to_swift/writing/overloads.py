@@ -18,7 +18,7 @@ from isthmus_bridge.bindings.to_swift.reading.annotations import (
     within,
 )
 from isthmus_bridge.bindings.to_swift.reading.callables import Input, Overload
-from isthmus_bridge.bindings.to_swift.writing.crossing import awaited
+from isthmus_bridge.bindings.to_swift.writing.crossing import awaited, is_async
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, is_value
 from isthmus_bridge.hints import records
 from isthmus_bridge.hints.builders import COLLECTIONS, MAPPINGS
@@ -96,6 +96,55 @@ def _inferable(registry: Registry, overload: Overload, known: list[Variable]) ->
         is_lost = variable.bound == ANY and uses.count(variable) > 1
         meanings[variable] = unknown(f"the type variable {variable.__name__}") if is_lost else variable.bound
     return overload.replacing(meanings)
+
+
+def _closures(one: Input, *, are_async: bool) -> list[Hint]:
+    hint = one.hint or ANY
+    functions = [
+        each for each in (hint.args if hint.origin == UNION else [hint]) if each.origin is abc.Callable
+    ]
+    return [each for each in functions if is_async(each) == are_async]
+
+
+def awaits(overload: Overload) -> bool:
+    """Whether it would make a coroutine function of a closure without the case of a union."""
+    return any(
+        one.hint.without_none() in _closures(one, are_async=True) for one in overload.inputs if one.hint
+    )
+
+
+def _is_same_place(first: Overload, one: Input, second: Overload, other: Input) -> bool:
+    is_unnamed = one.kind is other.kind is Parameter.POSITIONAL_ONLY
+    return first.inputs.index(one) == second.inputs.index(other) if is_unnamed else one.name == other.name
+
+
+def synchronous_forms(overload: Overload, others: list[Overload]) -> list[Overload]:
+    """The overloads that take a plain function where this takes a coroutine function.
+
+    Both are the same closure in Swift, and a coroutine may never be awaited. Each form takes the closure
+    without the case of a union, so that Swift can prefer it.
+    """
+    return [
+        _narrowed(rival, other, hint)
+        for one in overload.inputs
+        if _closures(one, are_async=True)
+        for rival in others
+        for other in rival.inputs
+        if _is_same_place(overload, one, rival, other)
+        for hint in _closures(other, are_async=False)
+    ]
+
+
+def _narrowed(overload: Overload, one: Input, hint: Hint) -> Overload:
+    if one.hint and one.hint.without_none() == hint:
+        return overload
+    has_rest = any(each.kind is Parameter.VAR_POSITIONAL for each in overload.inputs)
+    is_named = one.kind is Parameter.POSITIONAL_OR_KEYWORD and not (one.is_required or has_rest)
+    kind = Parameter.KEYWORD_ONLY if is_named else one.kind
+    given = one._replace(hint=hint, default=records.REQUIRED, kind=kind)
+    return dataclasses.replace(
+        overload, inputs=tuple(given if each is one else each for each in overload.inputs)
+    )
 
 
 def merged(first: Overload, second: Overload) -> Overload:

@@ -99,7 +99,7 @@ class Registry(Catalog):
         self.described: set[str] = set()
         self.variables: dict[str, str] = {}
         self.counted: dict[Any, str] = {}
-        """For each public function with complete hints: "typed", "foreign" or "untyped"."""
+        """For each function that is bound: "typed", "foreign", "untyped" or "unhinted"."""
 
     def is_own(self, kind: type) -> bool:
         """Whether its members are bound. Following other packages would have no end."""
