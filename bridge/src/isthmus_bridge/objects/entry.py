@@ -32,6 +32,7 @@ __all__ = ["PythonInterpreter", "call", "copy_of_handle", "request"]
 
 WANTS_VALUE, HAS_PLACES, IS_NESTED, IS_ANSWER = 1, 2, 4, 8
 OWNS_BLOCK, KEEPS_COROUTINE, IS_FOR_TAKER, TAKES_COROUTINES = 16, 32, 64, 128
+_HEAD_WORDS = 6
 _AS_IT_IS = object()
 
 
@@ -84,15 +85,24 @@ def request(head: bytes, names: Any, /, *given: Any, **kwargs: Any) -> Any:
 
 
 class _Request:
-    __slots__ = ("_args", "_block", "_caller", "_kwargs", "_lookups", "_target", "flags", "number", "path")
+    __slots__ = (
+        "_args",
+        "_block",
+        "_caller",
+        "_kwargs",
+        "_names",
+        "_target",
+        "_words",
+        "flags",
+        "number",
+        "path",
+    )
 
     def __init__(self, head: bytes, names: list[str], args: Sequence[Any], kwargs: dict[str, Any]) -> None:
-        self.number, self.flags, self._target, self._block, self._caller, count, *rest = memoryview(
-            head
-        ).cast("q")
-        released.extend(rest[3 * count :])
-        self._lookups = zip(names[:count], rest[::3], rest[1::3], rest[2::3], strict=False)
-        self.path, self._args, self._kwargs = names[count:], args, kwargs
+        words = self._words = memoryview(head).cast("q").tolist()
+        self.number, self.flags, self._target, self._block, self._caller, count = words[:_HEAD_WORDS]
+        released.extend(words[_HEAD_WORDS + 3 * count :])
+        self._names, self.path, self._args, self._kwargs = names[:count], names[count:], args, kwargs
 
     def answer(self) -> Sequence[Any]:
         self._look_up()
@@ -135,7 +145,9 @@ class _Request:
         return scope.run(function, *args)
 
     def _look_up(self) -> None:
-        for name, number, owner, block in self._lookups:
+        end = _HEAD_WORDS
+        for name in self._names:
+            number, owner, block = self._words[end : (end := end + 3)]
             if number in objects or number in table.failures:
                 continue
             try:

@@ -72,8 +72,10 @@ def free() -> None:
         number = released.pop()
         if number in when_freed:
             when_freed.pop(number)(number)
-        for entries in (failures, entered, unused, objects):
-            entries.pop(number, None)
+        if failures or entered or unused:
+            for entries in (failures, entered, unused):
+                entries.pop(number, None)
+        objects.pop(number, None)
 
 
 def keep(number: int, value: Any) -> Any:
