@@ -119,7 +119,7 @@ def _has_private_group(path: str, number: int) -> bool:
 
     try:
         user, group = pwd.getpwuid(os.geteuid()).pw_name, grp.getgrgid(number)
-        has_list = "system.posix_acl_access" in os.listxattr(path)
+        has_list = sys.platform != "linux" or "system.posix_acl_access" in os.listxattr(path)
     except (KeyError, OSError):
         return False
     return {group.gr_name, *group.gr_mem} == {user} and not has_list
