@@ -77,6 +77,7 @@ struct PythonCall: Sendable {
         Task.detached {
             var request = PythonRequest(
                 process, verb: "recover", first.flags.intersection(.wantsValue).union(.isNested))
+            // A number always encodes. If the request fails, the caller gets its `CancellationError`.
             try? await request.add([number])
             let reply = try? await process.send(request, number: number)
             recovered.resolve(.success(reply))

@@ -89,6 +89,7 @@ final class PythonOpenCalls: Sendable {
         let numbers = state.withLock { Array($0.calls.keys) }
         for number in numbers {
             while !Task.isCancelled, state.withLock({ $0.calls[number]?.usesClosures == false }) {
+                // It throws only on cancellation, which ends the loop.
                 try? await Task.sleep(for: Limits.pythonReleaseDelay)
             }
         }

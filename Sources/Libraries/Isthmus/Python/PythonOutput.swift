@@ -32,6 +32,7 @@ final class PythonOutput: Sendable {
     private func follow() async {
         var before: TaskID?
         while true {
+            // It throws only on cancellation, and nobody has this task to cancel it.
             try? await Task.sleep(for: Limits.pythonOutputInterval)
             let oldest = state.withLock { state in
                 state.isFollowing = !state.running.isEmpty

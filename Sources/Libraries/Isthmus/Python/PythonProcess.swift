@@ -95,6 +95,7 @@ final class PythonProcess: Sendable {
         await calls.awaitEnd()
         guard state.withLock({ $0.isTidying }) else { return }
         var request = PythonRequest(self, verb: "same", .isNested)
+        // nil always encodes. If the request fails, the objects are freed at the end of the process.
         try? await request.add([nil])
         _ = try? await PythonCall.run(request)
     }
