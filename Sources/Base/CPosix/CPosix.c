@@ -7,6 +7,7 @@
 #include <net/if.h>
 #include <netdb.h>
 #include <pthread.h>
+#include <poll.h>
 #include <pwd.h>
 #include <sched.h>
 #include <stdio.h>
@@ -118,6 +119,12 @@ int cposix_epoll_wait(int descriptor, struct cposix_ready *ready, int capacity, 
         ready[index].readiness = events[index].events;
     }
     return count;
+}
+
+void cposix_await_input(int descriptor, int64_t nanoseconds) {
+    struct pollfd watched = {.fd = descriptor, .events = POLLIN};
+    struct timespec time = {.tv_sec = nanoseconds / 1000000000, .tv_nsec = nanoseconds % 1000000000};
+    ppoll(&watched, 1, &time, NULL);
 }
 
 int cposix_is_in_group(gid_t group) { return group == getegid() || group_member(group); }

@@ -23,9 +23,31 @@ package struct ExecutorSocket: Sendable {
     }
 
     /// Whether `wait` returns for input from now on, also in a thread that is waiting already.
-    package func showInput(_ isShown: Bool) throws(PosixError) {
+    /// - Parameter added: what was given to `addInput`, or -1.
+    package func showInput(_ isShown: Bool, and added: Int32 = -1) throws(PosixError) {
         let events = isShown ? UInt32(POLLIN) : 0
         _ = try checked("epoll_ctl(change)", cposix_epoll_change(input, rawValue, events, 0))
+        if added >= 0 { _ = try checked("epoll_ctl(change)", cposix_epoll_change(input, added, events, 0)) }
+    }
+
+    /// Lets `wait` also return when this descriptor is readable.
+    package func addInput(_ added: Int32) throws(PosixError) {
+        _ = try checked("epoll_ctl(add)", cposix_epoll_add(input, added, UInt32(POLLIN), 0))
+    }
+
+    package func removeInput(_ added: Int32) { _ = cposix_epoll_remove(input, added) }
+
+    /// Blocks until the socket or the other descriptor has input, or a signal arrives.
+    package func awaitInput(or other: Int32) -> (own: Bool, other: Bool) {
+        var watched = (
+            pollfd(fd: rawValue, events: Int16(POLLIN), revents: 0),
+            pollfd(fd: other, events: Int16(POLLIN), revents: 0)
+        )
+        // Safe: a pair is laid out like an array, and outlives the call.
+        _ = unsafe withUnsafeMutablePointer(to: &watched) {
+            unsafe $0.withMemoryRebound(to: pollfd.self, capacity: 2) { unsafe poll($0, 2, -1) }
+        }
+        return (watched.0.revents != 0, watched.1.revents != 0)
     }
 
     /// Blocks until there is input. A blocking `read` would also be woken when the worker takes the output.
@@ -145,7 +167,7 @@ extension EventFD {
 }
 
 private func milliseconds(_ time: Interval) -> Int32 {
-    time.nanoseconds == .max ? -1 : Int32(clamping: time.nanoseconds / 1_000_000)
+    time.nanoseconds == .max ? -1 : Int32(clamping: (time.nanoseconds + 999_999) / 1_000_000)
 }
 
 /// Immediately kills this process, its process group, and all processes that it has started in other groups.

@@ -26,9 +26,9 @@ package struct UnixListener: ~Copyable {
     }
 
     /// Binds a name in the abstract namespace. Every user can connect to it; see `requireOwnUser`.
-    package init(abstractName name: String, backlog: Int32 = 8) throws(PosixError) {
+    package init(abstractName name: String, backlog: Int32 = 8, hasPackets: Bool = false) throws(PosixError) {
         var address = try socketAddress("\0" + name)
-        let socket = try unixSocket()
+        let socket = try unixSocket(hasPackets: hasPackets)
         let bound = unsafe withGeneric(&address) { generic, _ in
             unsafe bind(socket.rawValue, generic, abstractLength(name))
         }
@@ -64,9 +64,11 @@ extension FileDescriptor {
     }
 
     /// The same for a name in the abstract namespace. Any user may listen there; see `requireOwnUser`.
-    package static func connected(toAbstractName name: String) throws(PosixError) -> FileDescriptor {
+    package static func connected(toAbstractName name: String, hasPackets: Bool = false) throws(PosixError)
+        -> FileDescriptor
+    {
         var address = try socketAddress("\0" + name)
-        let socket = try unixSocket()
+        let socket = try unixSocket(hasPackets: hasPackets)
         try socket.setNonBlocking()
         let connected = unsafe withGeneric(&address) { generic, _ in
             unsafe connect(socket.rawValue, generic, abstractLength(name))
@@ -107,8 +109,8 @@ private func isServed(path: String) -> Bool {
     return unsafe withGeneric(&address) { unsafe connect(socket.rawValue, $0, $1) } == 0
 }
 
-private func unixSocket() throws(PosixError) -> FileDescriptor {
-    let kind = Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
+private func unixSocket(hasPackets: Bool = false) throws(PosixError) -> FileDescriptor {
+    let kind = Int32((hasPackets ? SOCK_SEQPACKET : SOCK_STREAM).rawValue) | Int32(SOCK_CLOEXEC.rawValue)
     return FileDescriptor(owning: try checked("socket", socket(AF_UNIX, kind, 0)))
 }
 

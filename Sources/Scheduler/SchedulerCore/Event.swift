@@ -21,6 +21,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case taskResumed(TaskHandle, attempt: UInt32)
     /// See `Gates.swift`.
     case gate(GateEvent)
+    /// See `DirectCalls.swift`.
+    case direct(DirectEvent)
     /// A client or an operator cancels the task; see `Cancellation.swift`.
     case cancelRequested(TaskHandle, CancelScope)
     /// An attempt that does not count may have called the function of the task.

@@ -153,8 +153,8 @@ package struct Scheduler: ~Copyable {
             absorb(event, of: worker, into: &actions)
         case .value(let event):
             absorb(event, now: now, into: &actions)
-        case .gate(let event):
-            absorb(event, now: now, into: &actions)
+        case .gate(let event): absorb(event, now: now, into: &actions)
+        case .direct(let event): absorb(event, now: now, into: &actions)
         case .upload(let event):
             absorb(event, now: now, into: &actions)
         case .backend(let event):

@@ -81,6 +81,9 @@ final class ClientPeer {
     /// Whether its session may outlive its client or its scheduler; see `ClientValues.swift`.
     var isLasting: Bool { isDurable || batch != nil }
     var isLoggedWithoutLineage = false
+    /// Whether it was ever allowed to call an actor directly.
+    var hasDirectOffer = false
+    var lastDirectCall: UInt64 = 0
 
     /// Whether it has left its session to the batch.
     enum Presence { case neverLeft, left, back }

@@ -41,6 +41,7 @@ package struct SchedulerLoop: ~Copyable {
     private let shutdown: Shutdown
     private let telemetry: Telemetry
     private let desk: ControlDesk
+    private let direct: DirectCalls
 
     init(
         configuration: SchedulerConfiguration, acceptor: Acceptor, mailbox: Mailbox<ControlRequest>,
@@ -68,9 +69,10 @@ package struct SchedulerLoop: ~Copyable {
         let values = ClientValues(tables, objects, payloads, lineages, tickets, chunks, outcomes)
         let assigner = AssignWriter(tables, objects, telemetry, outbox, definitions, payloads, lineages)
         let staging = Staging(tables, objects, placements, definitions, assigner)
+        direct = DirectCalls(tables, leadership, outbox, assigner)
         let ends = AttemptEnds(
             tables, leadership, requirements, objects, history, telemetry, placements, payloads, lineages,
-            results, staging)
+            results, staging, direct.offers)
         traffic = StoreTraffic(
             tables, state, objects, telemetry, readers, chunks, outcomes, values, staging, ends)
         let shortages = Shortages(tables, requirements, backends, placements)
@@ -85,18 +87,18 @@ package struct SchedulerLoop: ~Copyable {
         let departures = Departures(tables, state, objects, telemetry, losses, definitions, chunks, hosting)
         let batches = LeftSessions(
             tables, acceptor, state, telemetry, definitions, results, hosting, runner, departures)
-        let batchRequests = BatchRequests(tables, state, results, departures)
         let returning = ReturningWorkers(
             tables, acceptor, state, leadership, objects, outbox, ends, departures, batches)
         let watch = WorkerWatch(tables, acceptor, state, leadership)
         let joining = Joining(
             tables, acceptor, state, leadership, objects, telemetry, losses, outbox, placements, results,
             hosting, departures, batches, returning, watch)
+        let batchRequests = BatchRequests(tables, state, results, departures)
         let clientRecords = ClientRecords(
             tables, leadership, objects, outbox, placements, definitions, actors, payloads, results, readers,
-            chunks, outcomes, values, ends, shortages, hosting, batchRequests, suspensions)
+            chunks, outcomes, values, ends, shortages, hosting, batchRequests, suspensions, direct)
         let workerRecords = WorkerRecords(
-            tables, history, telemetry, outbox, ends, traffic, hosting, batches, returning, watch)
+            tables, history, telemetry, outbox, ends, traffic, hosting, batches, returning, watch, direct)
         input = PeerInput(
             tables, acceptor, telemetry, outcomes, departures, batches, returning, watch, joining,
             clientRecords, workerRecords)
@@ -189,6 +191,7 @@ package struct SchedulerLoop: ~Copyable {
         tendObjects()
         guard !isRetired else { return }
         recovery.endTurn()
+        if tables.hasDirectOffers { direct.endTurn() }
         outbox.sendLists()
         shutdown.proceedWithStop()
         acceptor.flush(now: now)
@@ -219,7 +222,7 @@ package struct SchedulerLoop: ~Copyable {
         guard isLeader else { return wakeUp }
         if tables.hasNews { return .origin }
         wakeUp = min(wakeUp, tables.core.wakeUp ?? .distantFuture, telemetry.reportDue)
-        wakeUp = min(wakeUp, outbox.acceptDue, recovery.absenceDue)
+        wakeUp = min(wakeUp, outbox.acceptDue, recovery.absenceDue, direct.offers.reviewDue)
         if hosting.isInUse { wakeUp = min(wakeUp, hosting.servicesDue) }
         if results.isInUse { wakeUp = min(wakeUp, results.batchesDue) }
         return objects.isInUse ? min(wakeUp, traffic.objectsDue) : wakeUp

@@ -2,13 +2,14 @@ internal import Glibc
 internal import Posix
 internal import Synchronization
 internal import TaskModel
+internal import Wire
 
 /// Records what the runner is doing in memory that the worker can read at any time, even after this process
 /// has died (docs/internals/wire-protocol.md, "The executor's socket"). It shows the worker whether an
 /// attempt is running, is waiting for an initializer, or is held up by something else between two attempts.
 ///
 /// Unchecked because it holds a pointer. Only this value uses the mapping, and only the runner's thread
-/// writes to it, except for the word that `socketIsLost` writes.
+/// writes to it, except for what `socketIsLost` and `noteDirectCall` write.
 @safe struct Activity: ~Copyable, @unchecked Sendable {
     enum Kind: UInt32 {
         case nothing = 1
@@ -29,19 +30,19 @@ internal import TaskModel
     /// A host counts as running between its guests too.
     let isHosting = Atomic<Bool>(false)
 
-    /// Maps the header of the journal. The descriptor stays open for `Journal`.
+    /// Maps the journal. The descriptor stays open for `Journal`.
     init() {
         guard fcntl(Journal.descriptor, Journal.getSeals) >= 0 else {
             unsafe page = nil
             return
         }
         let base = unsafe mmap(
-            nil, Journal.headerBytes, PROT_READ | PROT_WRITE, MAP_SHARED, Journal.descriptor, 0)
+            nil, Limits.executorJournalBytes, PROT_READ | PROT_WRITE, MAP_SHARED, Journal.descriptor, 0)
         unsafe page = unsafe base == MAP_FAILED ? nil : base
     }
 
     deinit {
-        if let page = unsafe page { unsafe munmap(page, Journal.headerBytes) }
+        if let page = unsafe page { unsafe munmap(page, Limits.executorJournalBytes) }
     }
 
     func become(_ kind: Kind, of session: SessionID = SessionID(0)) {
@@ -77,7 +78,19 @@ internal import TaskModel
         store(begins ? word.littleEndian &+ 0x1_0001 : word.littleEndian &- 1, at: Self.sectionsOffset)
     }
 
-    /// All offsets are inside the header.
+    /// Keeps the record of a direct call that the worker does not know, behind its length. The caller holds
+    /// the lock of the channel's state.
+    func noteDirectCall(_ record: [UInt8]?) {
+        let offset = Limits.executorJournalBytes - Limits.directJournalBytes
+        if let record {
+            precondition(record.count < Limits.directJournalBytes, "the record has a fixed size")
+            unsafe page?.advanced(by: offset + 1).copyMemory(from: record, byteCount: record.count)
+        }
+        atomicMemoryFence(ordering: .releasing)
+        store(UInt8(record?.count ?? 0), at: offset)
+    }
+
+    /// All offsets are inside the journal.
     @inline(__always) private func store<Word: FixedWidthInteger & BitwiseCopyable>(
         _ word: Word, at offset: Int
     ) {

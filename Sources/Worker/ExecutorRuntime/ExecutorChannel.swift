@@ -20,6 +20,9 @@ package final class ExecutorChannel: Sendable {
         var queue = WorkQueue()
         var running: Running?
         var hosting: Hosting?
+        var direct: DirectCalls?
+        /// Whether the worker knows direct calls.
+        var mayListen = false
         var cpu = CpuMeter()
         /// The values that the runner passes on to following attempts.
         var recent = RecentValues()
@@ -36,6 +39,7 @@ package final class ExecutorChannel: Sendable {
         var wasStopped = false
         /// See `Assignment.concurrency`.
         var concurrency: UInt32 = 1
+        var isActor = false
     }
 
     let socket: ExecutorSocket
@@ -63,6 +67,8 @@ package final class ExecutorChannel: Sendable {
     let worker = Atomic<UInt64>(0)
     /// See `StartedPrograms.end`.
     let olderProcess = Atomic<Int32>(0)
+    /// Readable when a direct call may have arrived; -1 if none can.
+    let directDescriptor = Atomic<Int32>(-1)
     private let takesMetrics = Atomic<Bool>(false)
     private let detached = Atomic<Bool>(false)
     let whenAbandoned: @Sendable () -> Void
@@ -94,6 +100,7 @@ package final class ExecutorChannel: Sendable {
                     let greeting = try Greeting(decoding: record)
                     try state.withLock { state throws(any Error) in
                         state.input = input.take()
+                        state.mayListen = greeting.takesDirectCalls
                         // The same read may have received work as well.
                         try absorb(&state)
                     }
@@ -131,13 +138,7 @@ package final class ExecutorChannel: Sendable {
     /// Sends a report of users' metrics. Any thread may call it.
     package func report(metrics: [UInt8]) {
         guard takesMetrics.load(ordering: .relaxed), !detached.load(ordering: .relaxed) else { return }
-        output.withLock {
-            $0.record(.report) { writer in
-                writer.uint32(1)
-                writer.uint32(0)
-                writer.fields([Field("metrics", .bytes(metrics))])
-            }
-        }
+        output.withLock { $0.report(Field("metrics", .bytes(metrics))) }
         flush()
     }
 
@@ -192,6 +193,7 @@ extension Greeting {
             worker = SessionID(fields["worker"]?.unsigned ?? 0)
             bridge = fields["bridge"]?.string ?? ""
             takesMetrics = fields["metrics"]?.flag ?? false
+            takesDirectCalls = fields["direct"]?.flag ?? false
             memoryBytesMax = fields["memory_max"]?.unsigned ?? 0
         } catch {
             throw ExecutorError("the greeting cannot be read: \(error)")

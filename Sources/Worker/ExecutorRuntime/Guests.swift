@@ -31,6 +31,9 @@ struct Hosting {
     /// The serial guest that wants to know when other work arrives.
     fileprivate var listener: AttemptID?
 
+    var hasGuests: Bool { !guests.isEmpty }
+    var hasConcurrentRoom: Bool { !isSerial && guests.count < host.concurrency }
+
     fileprivate mutating func markAnnounced(_ value: Bool) { isAnnounced = value }
     fileprivate mutating func listen(as guest: AttemptID?) { (listener, isAnnounced) = (guest, false) }
 
@@ -77,6 +80,7 @@ extension ExecutorChannel {
             let isEnding = running.stop.take() != nil
             state.hosting = Hosting(host: running, isSerial: serially, isEnding: isEnding)
             state.running = serially ? nil : running
+            if running.isActor, state.mayListen { listenForDirectCalls(to: running.attempt, &state) }
             announceGuests(&state)
             return running.attempt
         }
@@ -178,6 +182,7 @@ extension ExecutorChannel {
 
     func endHosting(_ state: inout State, _ now: Instant) -> Work {
         guard let hosting = state.hosting.take() else { preconditionFailure("no host is running") }
+        endDirectCalls(&state)
         if hosting.isSerial { state.cpu.begin(now: now) }
         if hosting.isAnnounced { guestWake.drain() }
         state.running = hosting.host
@@ -203,6 +208,7 @@ extension ExecutorChannel {
                 preconditionFailure("the guest was finished before")
             }
             state.hosting?.tickets[guest.attempt] = nil
+            if let direct = state.direct { direct.ending += 1 }
             announceGuests(&state)
             return guest
         }

@@ -2,6 +2,7 @@ internal import Glibc
 internal import Posix
 internal import Synchronization
 internal import TaskModel
+internal import Wire
 
 /// A copy of the outcomes that have not been sent yet, in memory that the worker can read after this process
 /// has died (docs/internals/wire-protocol.md, "The executor's socket"). So a task that kills the executor
@@ -50,7 +51,7 @@ internal import TaskModel
         guard let memory = unsafe memory else { return }
         let end = Self.headerBytes + used
         let count = bytes.count - start
-        guard end + count <= Limits.executorJournalBytes else { return }
+        guard end + count <= Limits.executorJournalBytes - Limits.directJournalBytes else { return }
         // Safe: the guard ensures that the target is inside the mapping.
         unsafe bytes.withUnsafeBytes { bytes in
             unsafe memory[end..<(end + count)].copyBytes(from: bytes[start...])

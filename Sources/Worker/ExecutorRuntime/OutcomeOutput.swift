@@ -61,6 +61,22 @@ struct OutcomeOutput: ~Copyable {
         journal.append(writer.bytes, from: start)
     }
 
+    mutating func report(_ field: Field) {
+        record(.report) { writer in
+            writer.uint32(1)
+            writer.uint32(0)
+            writer.fields([field])
+        }
+    }
+
+    mutating func directAttempt(_ call: DirectAttempt, flags: UInt8 = 0) {
+        let start = writer.count
+        let body = writer.beginRecord(.directAttempt, flags: flags)
+        call.encode(into: &writer)
+        writer.endRecord(body)
+        journal.append(writer.bytes, from: start)
+    }
+
     /// Writes an outcome whose parts are all inline.
     mutating func inlineOutcome(
         _ head: OutcomeHead, detail: String, parts: [TaskOutcome.Part], _ now: Instant

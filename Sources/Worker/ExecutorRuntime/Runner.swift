@@ -36,7 +36,8 @@ extension ExecutorChannel {
                 }
                 precondition(state.running == nil, "the last attempt was not finished")
                 state.running = Running(
-                    attempt: attempt.attempt, started: now, concurrency: attempt.assignment.concurrency)
+                    attempt: attempt.attempt, started: now, concurrency: attempt.assignment.concurrency,
+                    isActor: attempt.assignment.mode == .actorHost)
                 state.cpu.begin(now: now)
                 activity.beginOutput(of: attempt.attempt)
                 return .attempt(attempt)
@@ -62,22 +63,28 @@ extension ExecutorChannel {
         var input = state.withLock { state -> RecordInput? in
             // The watcher may have received something since the last check.
             guard state.queue.isEmpty, !state.isOver, state.hosting?.isEnding != true else { return nil }
+            if state.direct != nil { confirmRevocation(&state) }
             busySince.store(0, ordering: .sequentiallyConsistent)
             return state.input.take()
         }
         guard input != nil else { return }
         input!.trimHeap()
         do {
-            if tookOver.load(ordering: .relaxed) {
-                hideInput(true)
-                socket.awaitInput()
-            }
+            let (isWatched, direct) = (
+                tookOver.load(ordering: .relaxed), directDescriptor.load(ordering: .relaxed)
+            )
+            if isWatched { hideInput(true) }
+            if isWatched, direct < 0 { socket.awaitInput() }
+            let (hasInput, hasCall) = direct < 0 ? (true, false) : socket.awaitInput(or: direct)
             var isOver = false
-            if case .endOfFile = try input!.read(socket, waiting: true) { isOver = true }
+            if hasInput, case .endOfFile = try input!.read(socket, waiting: true) { isOver = true }
             try state.withLock { state throws(any Error) in
                 state.input = input.take()
                 try absorb(&state)
+                if hasCall { serveDirectCalls(&state, isRunner: true) }
             }
+            // A watcher that stays would not wake in time to announce the call.
+            if hasCall { callWatcherBack() }
             if isOver { abandoned() }
         } catch {
             broken(error)
@@ -112,7 +119,7 @@ extension ExecutorChannel {
         inputIsHidden.store(isHidden, ordering: .relaxed)
         // It fails only if a task has closed the descriptors, which must not cost that task its outcome.
         // The next write shows whether the socket is among them.
-        try? socket.showInput(!isHidden)
+        try? socket.showInput(!isHidden, and: directDescriptor.load(ordering: .relaxed))
     }
 
     private func callWatcherBack() {
@@ -154,8 +161,10 @@ extension ExecutorChannel {
         }
         head.parts = outcome.parts.count + output.count
         head.detailCount = outcome.detail.utf8.count
+        let parts = outcome.parts + output
+        if unsafe answerDirectly(head, detail: outcome.detail, borrowed: [], owned: parts) { return false }
         return self.output.withLock {
-            $0.inlineOutcome(head, detail: outcome.detail, parts: outcome.parts + output, now)
+            $0.inlineOutcome(head, detail: outcome.detail, parts: parts, now)
             return $0.isDue(after: head, inBatch: inBatch, now)
         }
     }
@@ -172,6 +181,13 @@ extension ExecutorChannel {
         var (head, inBatch) = endRunning(.value, .none, now)
         keep(bytes, codec, of: head.attempt)
         head.parts = 1
+        let isAnswered = answerDirectly(head) { writer in
+            writer.outcomePartHead(.value, cpu: head.cpu)
+            writer.payloadHeader(codec, .inline, count: bytes.byteCount)
+            writer.raw(bytes)
+            return true
+        }
+        if isAnswered { return false }
         let isLast = state.withLock { $0.queue.isEmpty }
         return output.withLock {
             $0.inlineValue(head, codec, bytes, now)
@@ -207,6 +223,7 @@ extension ExecutorChannel {
         }
         head.parts = unsafe parts.count + captured.count
         head.detailCount = detail.utf8.count
+        if unsafe answerDirectly(head, detail: detail, borrowed: parts, owned: captured) { return }
         // No runner comes by to send what a concurrent guest leaves pending.
         let isLast = guest != nil || state.withLock { $0.queue.isEmpty }
         var isDue = isLast
@@ -219,7 +236,7 @@ extension ExecutorChannel {
             }
         }
         // Only now, because a large value can take long, and an executor that does nothing is killed.
-        if guest == nil { activity.become(.nothing) }
+        if guest == nil { activity.become(.nothing) } else { noteGuestReported() }
         if case .endOfFile = flushed { abandoned() }
         if isDue { flush() }
     }
@@ -279,7 +296,10 @@ extension ExecutorChannel {
         let (running, cpu, inBatch) = state.withLock { state -> (Running, Interval, Bool) in
             guard let running = state.running.take() else { preconditionFailure("no attempt is running") }
             // Only a fault ends a host before its guests. The worker then ends this process.
-            if state.hosting?.host.attempt == running.attempt { state.hosting = nil }
+            if state.hosting?.host.attempt == running.attempt {
+                state.hosting = nil
+                endDirectCalls(&state)
+            }
             return (running, state.cpu.end(ran: now - running.started, now: now), state.queue.continuesBatch)
         }
         // Already now, because the worker may answer the outcome before the runner gets its core back.

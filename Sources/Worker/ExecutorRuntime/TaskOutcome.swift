@@ -56,6 +56,7 @@ package struct Greeting: Sendable {
     package let memoryBytesMax: UInt64
     /// Whether the worker passes metrics on. An older one would take them for a violation of the protocol.
     package let takesMetrics: Bool
+    let takesDirectCalls: Bool
 }
 
 /// The socket failed, or the worker violated the protocol.

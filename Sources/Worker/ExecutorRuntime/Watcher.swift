@@ -31,6 +31,8 @@ extension ExecutorChannel {
                 quietLooks = 0
                 if MonotonicClock.now - Instant(nanoseconds: since) >= ExecutorLimits.takeOverDelay {
                     takeOver()
+                } else {
+                    tendDirectCalls(onlyBehindQueue: true)
                 }
             }
         }
@@ -40,11 +42,12 @@ extension ExecutorChannel {
         tookOver.store(true, ordering: .relaxed)
         var hasNews = true
         while tookOver.load(ordering: .relaxed) {
+            let pause = tendDirectCalls()
             // The outcomes of a batch stay together unless the worker asks, or has failed to.
             let isStuck = sendWhatFits(olderThan: hasNews ? .zero : Limits.gatheringMax)
             let isFull = state.withLock { $0.queue.count >= ExecutorLimits.queueMax }
             let found = socket.wait(
-                readable: !isFull, writable: isStuck, wake: wake, atMost: ExecutorLimits.outputTrimInterval)
+                readable: !isFull, writable: isStuck, wake: wake, atMost: pause)
             hasNews = isStuck || !found.isEmpty
             if found.contains(.hungUp) {
                 abandoned()
@@ -130,13 +133,19 @@ extension ExecutorChannel {
 extension ExecutorChannel {
     func absorb(_ state: inout State) throws {
         while let record = try state.input!.next() {
+            if state.direct != nil { announceDirectCall(&state) }
             if let work = try record.work() {
+                if case .forgetSession(let session) = work { state.direct?.listener.disconnect(session) }
                 state.queue.append(work)
                 continue
             }
             var reader = unsafe ByteReader(record.body.span.bytes)
             if record.type == .forgetSegment {
                 try state.input!.forgetSegment(reader.uint64("segment"))
+                continue
+            }
+            if record.type == .directAttempt {
+                answer(inquiry: try DirectAttempt(decoding: &reader), &state)
                 continue
             }
             let attempts = try reader.attempts()

@@ -232,7 +232,7 @@ extension AttemptTable {
         insert(index, into: &list, after: before)
     }
 
-    private mutating func insert(_ index: AttemptRow, into list: inout AttemptList, after: AttemptRow) {
+    mutating func insert(_ index: AttemptRow, into list: inout AttemptList, after: AttemptRow) {
         let before = after == .none ? list.head : self[after].next
         self[index].previous = after
         self[index].next = before

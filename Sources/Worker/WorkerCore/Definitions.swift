@@ -87,6 +87,8 @@ package struct Definitions: ~Copyable {
     /// The sessions that the scheduler has not told this worker to forget.
     package var openSessions: [SessionID] { sessions.filter { $0.isUsed && !$0.isForgotten }.map(\.id) }
 
+    package func isOpen(_ id: SessionID) -> Bool { sessionRows[id] != nil }
+
     // MARK: From the scheduler
 
     /// The row of a session, which is added if necessary.

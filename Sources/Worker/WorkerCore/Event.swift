@@ -106,6 +106,10 @@ package enum Event: Sendable, BitwiseCopyable {
     case attemptReturned(AttemptHandle, by: ExecutorIndex)
     /// The attempt, a host, is ready for guests.
     case hostBegan(AttemptHandle, in: ExecutorIndex)
+    /// The executor has announced a guest that `admit(direct:)` has accepted.
+    case directCallBegan(AttemptHandle, at: Instant)
+    /// Unless it has announced this guest, the executor will never start it.
+    case inquiryAnswered(AttemptHandle)
     /// The answer to `probe`.
     case probed(AttemptHandle, ExecutorIndex, ExecutorActivity)
     /// The executor is about to be reported dead, and was last running the initializer of this session.

@@ -62,7 +62,7 @@ extension WorkerStateMachine {
     private func host(of index: AttemptRow) -> Host? { attempts[index].hostPlace.flatMap { hosts[Int($0)] } }
 
     /// Only for a host or a guest.
-    private subscript(hostOf index: AttemptRow) -> Host {
+    subscript(hostOf index: AttemptRow) -> Host {
         get { host(of: index)! }
         set { hosts[Int(attempts[index].hostPlace!)] = newValue }
     }
@@ -144,7 +144,7 @@ extension WorkerStateMachine {
             case .stop, .start, .initializer, .hung, .retired: .workerLost
             }
         for guest in rows(host.running) {
-            let isNamed = isAlone || attempts[guest].request != .none
+            let isNamed = isAlone || attempts[guest].request.rawValue > PendingRequest.retract.rawValue
             unlink(guest: guest)
             settleVictim(guest, reason, in: isNamed ? end.executor : nil, into: &actions)
         }
@@ -227,9 +227,9 @@ extension WorkerStateMachine {
             attempts[index].request = request
             retract(index, into: &actions)
         case .running:
-            guard request != .retract else { return }
+            // It may turn out to wait behind a direct call, and can then be retracted after all.
             attempts[index].request = request
-            stop(guest: index, now: now, into: &actions)
+            if request != .retract { stop(guest: index, now: now, into: &actions) }
         case .stopping:
             if request != .retract { attempts[index].request = request }
         }
@@ -245,7 +245,7 @@ extension WorkerStateMachine {
     }
 
     /// Counts sent guests as running while there is room.
-    private mutating func startSent(at place: Int, now: Instant) {
+    mutating func startSent(at place: Int, now: Instant) {
         guard var host = hosts[place] else { return }
         while host.running.count < host.order.concurrency, !host.sent.isEmpty {
             let index = host.sent.head
@@ -277,7 +277,7 @@ extension WorkerStateMachine {
         }
     }
 
-    private func nextTimer(ofGuest index: AttemptRow, since: Instant) -> Instant {
+    func nextTimer(ofGuest index: AttemptRow, since: Instant) -> Instant {
         let attempt = attempts[index]
         if attempt.request.rawValue >= PendingRequest.cancel.rawValue { return since }
         let report = attempt.reportedStarted ? .distantFuture : since + Limits.startedReportAfter

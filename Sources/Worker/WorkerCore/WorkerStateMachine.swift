@@ -190,6 +190,8 @@ package struct WorkerStateMachine: ~Copyable {
             }
             drop(index, now: now, into: &actions)
         case .hostBegan(let handle, let executor): hostBegan(handle, in: executor, into: &actions)
+        case .directCallBegan(let handle, let started): directCallBegan(handle, at: started, into: &actions)
+        case .inquiryAnswered(let handle): inquiryAnswered(handle, now: now, into: &actions)
         case .drainRequested: drainRequested(into: &actions)
         case .executorReady(let executor): executorReady(executor)
         case .executorDied(let executor): executorDied(executor, now: now, into: &actions)

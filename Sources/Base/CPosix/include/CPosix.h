@@ -50,6 +50,9 @@ struct cposix_ready {
 // for ever. `capacity` is at most 64.
 int cposix_epoll_wait(int descriptor, struct cposix_ready *ready, int capacity, int64_t nanoseconds);
 
+// Waits until the descriptor is readable, with a finer limit than that of poll.
+void cposix_await_input(int descriptor, int64_t nanoseconds);
+
 int cposix_is_in_group(gid_t group);
 
 // Copies the home folder of a user, or of this process's user if the name is empty. -1 if there is none.

@@ -28,6 +28,9 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case forgetOptions = 26
     case suspend = 27
     case suspended = 28
+    case directOffer = 29
+    case directEnd = 30
+    case directAttempt = 31
     case workerFinished = 33
     case workerStarted = 34
     case returned = 35

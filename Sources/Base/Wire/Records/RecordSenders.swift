@@ -30,7 +30,8 @@ extension RecordType {
         case demand = 16
         case forgetOptions = 26
         case suspend = 27
-        /// The outcome of a task that it ran itself.
+        case directEnd = 30
+        /// The outcome of a task that it ran itself, or of a direct call.
         case workerFinished = 33
     }
 
@@ -56,12 +57,14 @@ extension RecordType {
         case batchReport = 24
         case reply = 25
         case suspended = 28
+        case directOffer = 29
         /// The definition for a `runInside` that follows.
         case function = 49
     }
 
     /// Records from a scheduler to a worker.
     package enum OfScheduler: UInt8, RecordSubset {
+        case directAttempt = 31
         case function = 49
         case assign = 50
         case retract = 51
@@ -80,6 +83,7 @@ extension RecordType {
     }
 
     package enum OfExecutor: UInt8, RecordSubset {
+        case directAttempt = 31
         case workerFinished = 33
         case workerStarted = 34
         case returned = 35
@@ -90,6 +94,7 @@ extension RecordType {
 
     /// Records from a worker to an executor, after the greeting.
     package enum ToExecutor: UInt8, RecordSubset {
+        case directAttempt = 31
         case function = 49
         case assign = 50
         case retract = 51

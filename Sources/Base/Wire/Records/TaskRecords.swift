@@ -29,6 +29,7 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
     package let options: UInt32
     package let kind: ExecutorKind
     package let isRepeated: Bool
+    package let isDirect: Bool
     package let parent: TaskID?
     package let dependencies: Int
     /// The offset of the sequence numbers of the dependencies, which take 8 bytes each.
@@ -47,6 +48,10 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
     package static let isAttached: UInt8 = 8
     /// It was sent to an earlier scheduler, which may have started the task without storing it.
     package static let isRepeated: UInt8 = 16
+    /// The client would like to make such calls of the actor directly.
+    package static let asksForDirect: UInt8 = 32
+    /// The client has sent this call to the executor, and will pass on its answer.
+    package static let isDirect: UInt8 = 64
 
     @_lifetime(body: copy body)
     package init(decoding body: inout ByteReader, flags: UInt8) throws(WireError) {
@@ -60,6 +65,7 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
             throw WireError("\(dependencies) dependencies, at most \(Limits.dependenciesPerTaskMax)")
         }
         isRepeated = flags & Self.isRepeated != 0
+        isDirect = flags & Self.isDirect != 0
         if flags & Self.hasParent != 0 {
             let session = SessionID(try body.uint64("parent session"))
             parent = TaskID(session: session, sequence: try body.uint64("parent sequence"))

@@ -13,6 +13,7 @@ final class ClientLoop {
         static let wake: UInt64 = 1
         static let cluster: UInt64 = 2
         static let chunks: UInt64 = 3
+        static let direct: UInt64 = 4
     }
 
     private let session: ClientSession
@@ -54,6 +55,8 @@ final class ClientLoop {
     private var confirmsBy = Instant.distantFuture
     /// The replies of services in the frame that is being read.
     private var replies: [ServiceReply] = []
+    private var allowsDirectCalls = false
+    private var directDue = Instant.distantFuture
     private var isOver = false
 
     init(
@@ -96,6 +99,10 @@ final class ClientLoop {
             while let event = connector.next(now: now) { handle(event, now) }
             if now >= returnAt { reopen(now) }
             transfers.turn(connector, poller, token: Token.chunks, now: now)
+            directDue = session.tendDirectCalls(
+                hasInput: ready.contains { $0.token == Token.direct },
+                isPossible: allowsDirectCalls && connector.isEstablished && !connector.link.isBlocked,
+                now: now)
             let mustClose = session.takeRequests(into: &requests)
             if isWelcomed, !isReturning, !isRenewing, !isOver { writeRequests() }
             if mustClose, closesBy == nil, mayClose(now) { close(now) }
@@ -107,7 +114,8 @@ final class ClientLoop {
 
     private func wait() -> [Poller.Ready] {
         let now = MonotonicClock.now
-        let deadline = min(connector.wakeUp, closesBy ?? patienceEnds, returnAt, confirmsBy, transfers.wakeUp)
+        let deadline = min(
+            connector.wakeUp, closesBy ?? patienceEnds, returnAt, confirmsBy, transfers.wakeUp, directDue)
         do {
             let ready = try poller.wait(until: deadline, now: now)
             // A late wake-up means that this process was stopped. The scheduler may have been reachable all
@@ -180,6 +188,7 @@ final class ClientLoop {
         }
         (isWelcomed, isRenewing, lastRefusal) = (true, false, nil)
         session.state.withLock { $0.definitions.forgetsOptions = welcome.fields["forgets_options"] != nil }
+        allowsDirectCalls = welcome.fields["direct"]?.flag == true
         session.withholdCredit(false)
         patienceEnds = .distantFuture
         let tasks = welcome.fields["tasks"]?.unsigned.map { Int(clamping: $0) } ?? Limits.sessionTasksMax
@@ -392,7 +401,7 @@ extension ClientLoop {
                     session.fail(try OutcomeHead(decoding: &body), missing: missing)
                     continue
                 }
-                let outcome = try outcome(record, bytes, frame, transferred)
+                let outcome = try ReceivedOutcome.read(record, bytes, frame, transferred, backends: backends)
                 if outcome.head.status == .refused, outcome.head.attempt.number == 0 { noteRefusal(outcome) }
                 outcomes.append(outcome)
             }
@@ -449,45 +458,11 @@ extension ClientLoop {
                 : bytes.copied(payload.inline)
             session.answered(number, with: report)
         case .reply: replies.append(try ServiceReply(decoding: &body, flags: record.flags))
+        case .directOffer:
+            session.take(try DirectOffer(decoding: &body)) { try poller.watch($0, token: Token.direct) }
         // This client never offers to run tasks itself.
         case .function, .runInside: return
         case .outcome: preconditionFailure("outcomes are handled by the caller")
         }
-    }
-
-    /// - Parameter transferred: the value, if it came in chunks.
-    private func outcome(
-        _ record: Record, _ bytes: RawSpan, _ frame: ReceivedFrame, _ transferred: MessagePart?
-    ) throws(WireError) -> ReceivedOutcome {
-        var body = ByteReader(body: record, of: bytes)
-        var head = try OutcomeHead(decoding: &body)
-        let detail = String(decoding: bytes.copied(head.detail), as: UTF8.self)
-        var parts: [ReceivedOutcome.Part] = []
-        var attachment = record.firstAttachment
-        for _ in 0..<head.parts {
-            let part = try body.outcomePart()
-            if parts.isEmpty { head.cpu = part.cpu }
-            if let transferred, part.kind == .value {
-                let content = ReceivedBytes(transferred).whole
-                parts.append(ReceivedOutcome.Part(kind: .value, codec: part.payload.codec, bytes: content))
-                continue
-            }
-            let end = attachment + part.payload.attachments
-            guard end <= record.firstAttachment + record.attachments else {
-                throw WireError("an outcome lacks attachments")
-            }
-            let content: NeutralBuffer =
-                switch part.payload.form {
-                case .nothing, .reference, .stored: .array([])
-                case .inline: .array(bytes.copied(part.payload.inline))
-                case .attached: ReceivedBytes(frame.share(part: attachment + 1)).whole
-                }
-            attachment = end
-            parts.append(ReceivedOutcome.Part(kind: part.kind, codec: part.payload.codec, bytes: content))
-        }
-        let backend = backends[head.choice.backend] ?? "\(head.choice.backend)"
-        return ReceivedOutcome(
-            head: head, backend: backend, detail: detail, parts: parts,
-            isLeft: record.flags & Record.valueIsLeft != 0)
     }
 }

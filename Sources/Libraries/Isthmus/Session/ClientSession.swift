@@ -41,6 +41,7 @@ final class ClientSession: Sendable {
         /// The engines that host pools of workers.
         var hosts: [Substring] = []
         var definitions = Definitions()
+        var direct = DirectCalls()
         /// Nil unless another session follows a lost one.
         var renewal: Renewal?
         /// How many tasks of this session each attempt awaits, for the attempts that run in this process.
@@ -64,6 +65,8 @@ final class ClientSession: Sendable {
         var isArgument = false
         /// No handle is left, so the outcome is released as soon as it arrives.
         var isAbandoned = false
+        /// Nil unless it is a direct call.
+        var connection: DirectConnection?
     }
 
     let state: Mutex<State>
@@ -207,14 +210,17 @@ final class ClientSession: Sendable {
                     id: TaskID(session: state.id, sequence: sequence), function: function, options: options,
                     isAttached: definition == nil)
                 state.entries[sequence] = Unfinished(entry: entry, bytes: counted, place: place)
-                state.outbox.append(
-                    .submit(
-                        Submitted(
-                            sequence: sequence, function: functionNumber, options: optionsNumber,
-                            kind: function.kind, parent: TaskContext.current?.attemptID.task,
-                            dependencies: place.needs,
-                            arguments: arguments, isValue: isValue)))
-                return (entry, state.mustWake())
+                var task = Submitted(
+                    sequence: sequence, function: functionNumber, options: optionsNumber, kind: function.kind,
+                    parent: TaskContext.current?.attemptID.task, dependencies: place.needs,
+                    arguments: arguments, isValue: isValue)
+                var mayWait = false
+                if case .call(let actor) = options.role {
+                    mayWait =
+                        state.route(&task, to: actor, isStream: options.isStream) && state.direct.isTicking
+                }
+                state.outbox.append(.submit(task))
+                return (entry, !mayWait && state.mustWake())
             } catch {
                 state.credit.giveBack(counted)
                 throw error
@@ -279,7 +285,7 @@ final class ClientSession: Sendable {
             }
             state.outbox.append(.release(task.sequence))
             let wasLeft = state.left.remove(task.sequence) != nil
-            return (state.mustWake(), wasLeft ? state.takeDrained() : [])
+            return (!state.direct.isTicking && state.mustWake(), wasLeft ? state.takeDrained() : [])
         }
         if mustWake { wake.signal() }
         for waiter in drained { waiter.give(()) }
@@ -422,6 +428,7 @@ extension ClientSession {
             if case .over = state.phase { return ([], [], []) }
             state.phase = .over(error)
             state.outbox = []
+            state.direct = DirectCalls()
             state.credit.fail(error)
             state.questions.fail(error)
             for flush in state.flushes { flush.waiter.give(.failure(error)) }
@@ -447,7 +454,9 @@ extension ClientSession.State {
         defer { entries = [:] }
         return entries.map { sequence, unfinished in
             let words =
-                if unfinished.isStarted {
+                if unfinished.connection != nil {
+                    "it was sent to its actor, and may have run"
+                } else if unfinished.isStarted {
                     "a worker had begun with it, and it may have run to its end"
                 } else if sequence <= accepted {
                     "the scheduler had taken it on, and it may have run"
@@ -456,7 +465,8 @@ extension ClientSession.State {
                 } else {
                     "it was not sent, so it has not run"
                 }
-            let known = KnownOfTask(text: words, mayHaveRun: unfinished.isStarted || sequence <= written)
+            let wasSent = unfinished.isStarted || unfinished.connection != nil || sequence <= written
+            let known = KnownOfTask(text: words, mayHaveRun: wasSent)
             return (unfinished.entry, error(known))
         }
     }

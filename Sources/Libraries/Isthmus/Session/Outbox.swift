@@ -25,6 +25,8 @@ enum ClientRequest: Sendable {
     /// Indirect, so that it does not enlarge the other requests.
     indirect case call(ServiceCall)
     case demand(ServiceDemand)
+    /// What an executor has answered to a direct call: a record with its header.
+    case directAnswer([UInt8])
 }
 
 struct Submitted: Sendable {
@@ -39,6 +41,8 @@ struct Submitted: Sendable {
     let isValue: Bool
     /// Whether it was sent to an earlier scheduler.
     var isRepeated = false
+    /// `Submission.asksForDirect`, `isDirect`, or none.
+    var directFlags: UInt8 = 0
 
     var repeated: Submitted {
         var copy = self

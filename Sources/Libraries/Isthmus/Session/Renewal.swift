@@ -56,6 +56,7 @@ extension ClientSession.State {
         outbox = []
         flushes = []
         definitions = Definitions()
+        direct = DirectCalls()
         renewal = Renewal(
             lostDependency: .sessionLost(
                 "an argument is a task or a Python object of a session that this client has lost, or of "

@@ -62,6 +62,10 @@ extension ClientRequest {
         case .demand(let demand):
             link.beginRecord(.demand)
             demand.encode(into: &link.writer)
+        case .directAnswer(let record):
+            let isValue = record[0] == RecordType.workerFinished.rawValue
+            link.beginRecord(isValue ? .workerFinished : .directEnd, flags: record[1])
+            link.writer.raw(Array(record[Record.headerBytes...]))
         case .release: preconditionFailure("releases are written together")
         }
         link.endRecord()
@@ -83,7 +87,7 @@ extension Submitted {
     /// Begins the record and writes its body.
     fileprivate func begin(on link: OutgoingLink, _ transfers: inout ClientTransfers) {
         let parentFlag = parent == nil ? 0 : Submission.hasParent
-        var flags = parentFlag | (isValue ? Submission.isValue : 0)
+        var flags = parentFlag | directFlags | (isValue ? Submission.isValue : 0)
         if isRepeated { flags |= Submission.isRepeated }
         if case .original = arguments { flags |= Submission.isAttached }
         let upload = arguments.part(above: transfers.uploadBytesMin)

@@ -43,7 +43,9 @@ struct ReturnLog {
         case .release(let sequence): held.remove(sequence)
         case .call(let call): lastCall = call.request
         // The session knows which of these still matter.
-        case .cancel, .want, .memory, .batches, .blocked, .expect, .skip, .releaseRange, .demand: break
+        case .cancel, .want, .memory, .batches, .blocked, .expect, .skip, .releaseRange, .demand,
+            .directAnswer:
+            break
         }
     }
 

@@ -141,6 +141,7 @@ final class TaskHandle: Sendable {
 
     /// Suspends until the task has ended.
     func end() async -> TaskEnd {
+        _ = await directValue()
         if let end = entry.end { return end }
         let waiter = Waiter<TaskEnd>()
         return await withTaskCancellationHandler {
@@ -152,7 +153,18 @@ final class TaskHandle: Sendable {
     }
 
     /// Suspends until the task has ended and its value has arrived. Requests the value if it is large.
-    func value() async -> TaskEnd {
+    nonisolated(nonsending) func value() async -> TaskEnd {
+        if let value = await directValue() { return value }
+        return await valueFromScheduler()
+    }
+
+    /// The end of a direct call whose answer comes within a moment; otherwise nil.
+    nonisolated(nonsending) func directValue() async -> TaskEnd? {
+        guard case .call = entry.options.role else { return nil }
+        return await session.awaitDirectAnswer(to: entry.id).map { .outcome($0) }
+    }
+
+    private func valueFromScheduler() async -> TaskEnd {
         if entry.isValueLost { session.expectAgain(entry) }
         if let value = entry.value { return value }
         let waiter = Waiter<TaskEnd>()

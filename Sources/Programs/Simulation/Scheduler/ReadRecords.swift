@@ -52,7 +52,7 @@ struct ReadRecords {
         case .runInside:
             let worker = SessionID(try body.uint64("worker"))
             records.append(.runInside(try assignment(&body, record, bytes), on: worker))
-        case .transfer, .memoryReport, .batchReport, .reply, .suspended:
+        case .transfer, .memoryReport, .batchReport, .reply, .suspended, .directOffer:
             throw WireError("no client here asks for \(type)")
         }
     }
@@ -81,7 +81,8 @@ struct ReadRecords {
         case .assign: records.append(.assign(try assignment(&body, record, bytes)))
         // These workers keep no outcomes for another scheduler.
         case .recorded: return
-        case .store, .disown, .serviceMessage: throw WireError("no worker here has a use for \(type)")
+        case .store, .disown, .serviceMessage, .directAttempt:
+            throw WireError("no worker here has a use for \(type)")
         }
     }
 

@@ -21,6 +21,8 @@ enum Pause: BitwiseCopyable {
     case atGate
     /// See `Suspensions.swift`.
     case forClient
+    /// See `DirectCalls.swift`.
+    case forDirectAnswer
 }
 
 /// An attempt that a returning worker has.

@@ -126,6 +126,7 @@ extension Scheduler {
             if let value = stored.awaited[handle.row] { return .waitsForLostValue(tasks.handle(value)) }
             if stored.uploading.contains(handle.row) { return .waitsForUpload }
             if let pause = pause(of: handle.row) {
+                if pause == .forDirectAnswer { return explainReady(guest: handle.row) }
                 if pause == .atGate { return .waitsAtGate }
                 if pause == .forClient { return .waitsForClient }
                 return pause == .forWorker ? .waitsForItsWorker : .waitsForOriginal

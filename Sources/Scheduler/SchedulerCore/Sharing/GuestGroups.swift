@@ -54,6 +54,8 @@ struct Role: BitwiseCopyable {
     var hasHadGuests = false
     /// Whether the executor of its attempt waits to be replaced.
     var isOutdated = false
+    /// Whether its attempt may run direct calls.
+    var hasPermit = false
 }
 
 /// Guests in the order in which they are to start. An entry may be out of date.

@@ -17,7 +17,7 @@ extension Scheduler {
     }
 
     /// The worker of a host that runs and has not been asked to stop; otherwise nil.
-    private func worker(ofRunning host: TaskRow) -> WorkerRow? {
+    func worker(ofRunning host: TaskRow) -> WorkerRow? {
         guard case .assigned(let holding) = tasks[host].phase, tasks[host].flags.contains(.started),
             tasks[host].flags.isDisjoint(with: .unwanted), !shared[host].isLeaving, isOpen(host)
         else { return nil }
@@ -31,6 +31,10 @@ extension Scheduler {
 
     // MARK: Actors
 
+    func hasToMove(_ host: TaskRow, from worker: WorkerRow) -> Bool {
+        workers[worker].isDraining && tasks[host].flags.contains(.idempotent)
+    }
+
     private mutating func tendActor(_ group: Int, now: Instant, into actions: inout [Action]) {
         let host = shared.groups[group].hosts.first
         guard let host, isOpen(host), tasks[host].phase.ending == nil else {
@@ -39,8 +43,10 @@ extension Scheduler {
         }
         // Calls that an earlier attempt returns have to go first.
         guard let worker = worker(ofRunning: host), shared.groups[group].strays == 0 else { return }
-        if workers[worker].isDraining, tasks[host].flags.contains(.idempotent) {
-            if shared[host].guests == 0 { askToLeave(host, on: worker, into: &actions) }
+        if hasToMove(host, from: worker) {
+            if shared[host].guests == 0, !shared[host].hasPermit {
+                askToLeave(host, on: worker, into: &actions)
+            }
             return
         }
         let concurrency = shared.groups[group].kind.concurrency
@@ -207,7 +213,7 @@ extension Scheduler {
     mutating func noteUnheld(host: TaskRow) {
         shared[groupOf: host].strays += Int(shared[host].guests)
         (shared[host].guests, shared[host].limit, shared[host].hostAttempt) = (0, .max, nil)
-        shared[host].isOutdated = false
+        (shared[host].isOutdated, shared[host].hasPermit) = (false, false)
         shared.mark(shared[host].group)
     }
 

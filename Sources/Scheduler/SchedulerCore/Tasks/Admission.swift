@@ -21,6 +21,8 @@ package struct TaskOptions: Hashable, Sendable, BitwiseCopyable {
     package var deadlineMilliseconds: UInt32
     /// Whether an earlier scheduler got the submission too, and may have started the task without storing it.
     package var isRepeated = false
+    /// Whether it is a call without dependencies that its client has sent to the executor.
+    package var isDirect = false
     package var sharing = Sharing.none
 
     package init(

@@ -143,7 +143,7 @@ extension Scheduler {
     }
 
     /// Updates the estimated run time. Only outcomes that the function itself caused are used.
-    private mutating func learn(_ task: TaskRow, _ report: AttemptReport) {
+    mutating func learn(_ task: TaskRow, _ report: AttemptReport) {
         if tasks[task].flags.contains(.conversion) { return }
         // Another backend may be much slower.
         if backends.isInUse, backends.placement(of: task).choice.reason == .exploration { return }

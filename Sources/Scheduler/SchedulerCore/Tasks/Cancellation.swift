@@ -37,6 +37,10 @@ extension Scheduler {
             tasks[task].flags.insert(.cancelledUnlessStarted)
             return
         }
+        if pause(of: task) == .forDirectAnswer {
+            tasks[task].flags.insert(scope == .evenIfRunning ? .cancelled : .cancelledUnlessStarted)
+            return
+        }
         let isLate = scope != .evenIfRunning && mayHaveBegun(task)
         if isLate, scope == .unlessBegun || !isWithoutAttempt(task) {
             return actions.append(.notifyStarted(handle))
@@ -56,7 +60,7 @@ extension Scheduler {
     /// Whether the task has not ended, and nobody can start it until it is placed.
     func isWithoutAttempt(_ task: TaskRow) -> Bool {
         switch tasks[task].phase {
-        case .waiting: pause(of: task) != .forWorker && pause(of: task) != .forOriginal
+        case .waiting: ![.forWorker, .forOriginal, .forDirectAnswer].contains(pause(of: task))
         case .delayed, .ready: true
         case .vacant, .following, .recording, .assigned, .inside, .ended, .settled: false
         }

@@ -31,7 +31,9 @@ extension Scheduler {
         if options.deadlineMilliseconds > 0 {
             setDeadline(task, at: now + .milliseconds(Int64(options.deadlineMilliseconds)))
         }
-        if dependencies.isEmpty {
+        if options.isDirect {
+            pause(task, .forDirectAnswer)
+        } else if dependencies.isEmpty {
             becomeReady(task, now: now)
         } else {
             connect(task, dependencies, now: now, into: &actions)

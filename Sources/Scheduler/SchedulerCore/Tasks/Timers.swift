@@ -121,6 +121,9 @@ extension Scheduler {
         switch tasks[task].phase {
         case .vacant, .ended, .settled:
             preconditionFailure("a task that ended has no deadline")
+        case .waiting where pause(of: task) == .forDirectAnswer:
+            tasks[task].flags.insert(.expired)
+            return
         case .waiting, .inside:
             break
         case .delayed:

@@ -80,6 +80,19 @@ final class AssignWriter: Part {
         worker.link.endRecord()
     }
 
+    /// What an executor is told about a direct call like this task.
+    func directAssignment(of task: TaskHandle, host: AttemptID, for client: ClientPeer) -> Assignment {
+        let entry = tasks[task]
+        let (function, options) = (functions[entry.function], client.options.usable(entry.options))
+        var assignment = Assignment(
+            attempt: AttemptID(task: entry.id, number: 1), function: function.number, kind: function.kind,
+            resultCodec: resultCodec(function, options, client), mode: options.mode,
+            timeoutMilliseconds: options.timeoutMilliseconds, graceMilliseconds: options.graceMilliseconds,
+            dependencies: 0)
+        assignment.apply(.guest(of: host))
+        return assignment
+    }
+
     private func flagsForWorker(_ task: TaskHandle) -> UInt8 {
         core.letWorkerGather(task, now: now) ? Record.mayGather : 0
     }

@@ -184,6 +184,10 @@ final class Outbox: Part {
         let own = FirstCause(
             task: id, function: name, status: .refused, reason: refusal.reason, message: refusal.message)
         client.refused.keep(refusal.cause ?? own, of: sequence)
+        guard sequence != client.lastDirectCall else {
+            let detail = "task \(id) may have run in its actor, but was not accepted: \(refusal.message)"
+            return sendLoss(id, refusal.reason, detail, to: client)
+        }
         let detail = "task \(id) was refused: \(refusal.message)"
         telemetry.feed?.concluded(
             id, named: name,

@@ -211,6 +211,7 @@ final class ServiceHosting: Part {
     }
 
     private func isRunning(_ attempt: AttemptID) -> Bool {
+        if mayBeDirect(attempt) { return true }
         guard let task = core.task(attempt.task).flatMap({ core.snapshot(of: $0) }) else { return false }
         return task.attempt == attempt.number && [.assigned, .following, .inside].contains(task.phase)
     }

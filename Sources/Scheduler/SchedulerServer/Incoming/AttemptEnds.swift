@@ -7,7 +7,6 @@ import SchedulerCore
 import SessionTransport
 import TaskModel
 import Wire
-import ZeroMQ
 
 /// What a worker, or a client that ran a task itself, has reported about the end of an attempt.
 struct EndedAttempt {
@@ -32,6 +31,7 @@ final class AttemptEnds: Part {
     private let lineages: Lineages
     private let results: BatchResults
     private let staging: Staging
+    private let offers: DirectOffers
 
     /// Attempts that have ended, and whose value lacks a copy before it can be committed. Those that followed
     /// them in a chain wait behind them, with or without an object.
@@ -40,22 +40,37 @@ final class AttemptEnds: Part {
     init(
         _ tables: Tables, _ leadership: Leadership, _ requirements: RequirementTable, _ objects: ObjectTables,
         _ history: TaskHistory, _ telemetry: Telemetry, _ placements: Placements, _ payloads: Payloads,
-        _ lineages: Lineages, _ results: BatchResults, _ staging: Staging
+        _ lineages: Lineages, _ results: BatchResults, _ staging: Staging, _ offers: DirectOffers
     ) {
         (self.tables, self.leadership, self.requirements) = (tables, leadership, requirements)
         (self.objects, self.history, self.telemetry) = (objects, history, telemetry)
         (self.placements, self.payloads, self.lineages) = (placements, payloads, lineages)
-        (self.results, self.staging) = (results, staging)
+        (self.results, self.staging, self.offers) = (results, staging, offers)
     }
 
-    /// Handles the outcome of a task that the client ran inside the task that waited for it.
+    /// Handles the outcome of a task that the client ran inside the task that waited for it, or of a
+    /// direct call.
     func finish(
         _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, inside client: ClientPeer
     ) throws(WireError) {
         var body = record.reader(bytes)
-        let session = try OutcomeHead(decoding: &body).attempt.task.session
-        guard session == client.about.session else { throw WireError("the outcome of another client's task") }
-        _ = try finish(record, bytes, of: frame, by: nil, isHeld: false)
+        let head = try OutcomeHead(decoding: &body)
+        guard head.attempt.task.session == client.about.session else {
+            throw WireError("the outcome of another client's task")
+        }
+        guard client.hasDirectOffer, let task = core.task(head.attempt.task), core.awaitsDirectAnswer(task)
+        else {
+            _ = try finish(record, bytes, of: frame, by: nil, isHeld: false)
+            return
+        }
+        tasks[task].isAwaited = false
+        let worker = worker(head.worker)
+        if let worker { note(attempt: 1, of: task, on: worker) }
+        // The value must not keep the arguments in its frame alive.
+        let own = try ReceivedFrame.holding(.workerFinished) { $0.raw(bytes.extracting(record.body)) }
+        try own.frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
+            _ = try finish(own.record, bytes, of: own.frame, by: worker?.handle, isHeld: false)
+        }
     }
 
     /// - worker: nil if the client of the task ran it.
@@ -68,7 +83,7 @@ final class AttemptEnds: Part {
         let head = try OutcomeHead(decoding: &body)
         if record.attachments > 0, frame.missingBytes(of: record) > 0 {
             let detail = lackOfMemory(frame.missingBytes(of: record), of: "its result")
-            return try fail(head, detail, frame.header, by: worker)
+            return try fail(head, detail, by: worker)
         }
         var attachments = 0
         var codec = Codec.raw
@@ -106,7 +121,7 @@ final class AttemptEnds: Part {
         {
             frame.dropAttachments(of: record)
             // Its worker has to drop the value, as for an unknown task.
-            return (try fail(head, why, frame.header, by: worker).task, false)
+            return (try fail(head, why, by: worker).task, false)
         }
         let report = AttemptReport(
             task: task, attempt: head.attempt.number,
@@ -161,7 +176,9 @@ final class AttemptEnds: Part {
         let mayLack = ended.hasOutput || head.reason == .initializerFailed || ended.report.lacksMemory
         let wasFailing = ended.report.lacksExecutor && core.pauses(of: ended.report.worker).contains(.failing)
         let verdict =
-            if mayLack, let requirement = requirement(avoidingWorkerOf: ended) {
+            if tables.hasDirectOffers, core.awaitsDirectAnswer(task) {
+                core.finishDirect(ended.report, now: now, into: &actions)
+            } else if mayLack, let requirement = requirement(avoidingWorkerOf: ended) {
                 core.move(ended.report, to: requirement, now: now, into: &actions)
             } else if ended.isInside {
                 core.finishInside(ended.report, now: now, into: &actions)
@@ -182,6 +199,7 @@ final class AttemptEnds: Part {
         guard verdict == .committed else { return false }
         let ran = Interval.microseconds(Int64(head.ranMicroseconds))
         let waited = Interval(nanoseconds: (now - submitted).nanoseconds - ran.nanoseconds)
+        if core.sharesExecutors, tasks[task].isAwaited { offers.offer(after: ended) }
         payloads.releaseArguments(of: task)
         history.keepEndedName(of: task)
         (tasks[task].choice, tasks[task].estimatedMicroseconds) = core.placement(of: task)
@@ -201,23 +219,18 @@ final class AttemptEnds: Part {
 
     /// Replaces an outcome whose attachments were dropped by a failure. Its value would be wrong.
     private func fail(
-        _ received: OutcomeHead, _ detail: String, _ header: FrameHeader, by worker: WorkerHandle?
+        _ received: OutcomeHead, _ detail: String, by worker: WorkerHandle?
     ) throws(WireError) -> (task: TaskID, isKnown: Bool) {
         var head = OutcomeHead(
             attempt: received.attempt, status: .exception, reason: .limitExceeded, parts: 0,
             worker: received.worker)
         head.detailCount = detail.utf8.count
-        var writer = ByteWriter()
-        writer.frameHeader(header)
-        let start = writer.beginRecord(.workerFinished)
-        writer.outcomeHead(head)
-        writer.text(detail)
-        writer.endRecord(start)
-        let frame = ReceivedFrame(header: header, frame: Message(copying: writer.bytes), attachments: [])
+        let (frame, record) = try ReceivedFrame.holding(.workerFinished) { writer in
+            writer.outcomeHead(head)
+            writer.text(detail)
+        }
         return try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
-            var reader = ByteReader(bytes, at: FrameHeader.bytes)
-            let record = try reader.record(attachmentsBefore: 0)
-            return try finish(record, bytes, of: frame, by: worker, isHeld: false)
+            try finish(record, bytes, of: frame, by: worker, isHeld: false)
         }
     }
 

@@ -26,6 +26,7 @@ final class ClientRecords: Part {
     private let hosting: ServiceHosting
     private let batchRequests: BatchRequests
     private let suspensions: SuspendRequests
+    private let direct: DirectCalls
 
     /// It is reused, so that a submission does not allocate.
     private var sequences: [UInt64] = []
@@ -35,13 +36,14 @@ final class ClientRecords: Part {
         _ placements: Placements, _ definitions: Definitions, _ actors: ActorDirectory, _ payloads: Payloads,
         _ results: BatchResults, _ readers: BatchReaders, _ chunks: ChunkSender, _ outcomes: OutcomeWriter,
         _ values: ClientValues, _ ends: AttemptEnds, _ shortages: Shortages, _ hosting: ServiceHosting,
-        _ batchRequests: BatchRequests, _ suspensions: SuspendRequests
+        _ batchRequests: BatchRequests, _ suspensions: SuspendRequests, _ direct: DirectCalls
     ) {
         (self.tables, self.leadership, self.objects, self.outbox) = (tables, leadership, objects, outbox)
         (self.placements, self.definitions, self.actors) = (placements, definitions, actors)
         (self.payloads, self.results, self.readers, self.chunks) = (payloads, results, readers, chunks)
         (self.outcomes, self.values, self.ends, self.shortages) = (outcomes, values, ends, shortages)
         (self.hosting, self.batchRequests, self.suspensions) = (hosting, batchRequests, suspensions)
+        self.direct = direct
     }
 
     func take(
@@ -59,6 +61,7 @@ final class ClientRecords: Part {
             try record.expectEnd(body, attachments: submission.arguments.attachments)
             client.defined.noteSubmission(submission.sequence)
             if client.hasReturned { outcomes.noteLoss(before: submission.sequence, of: client) }
+            if submission.isDirect { try direct.check(submission, flags: record.flags, of: client) }
             if let access = client.access, access.isSuspended(in: tables) {
                 return try deny(submission.sequence, flags: record.flags, of: client)
             }
@@ -104,11 +107,11 @@ final class ClientRecords: Part {
             try record.expectEnd(body)
             hosting.services.take(demand, from: client.about.session)
         case .transfer: try values.takeTransfer(record, &body, of: frame, from: client)
-        case .blocked:
-            let attempts = try body.attempts()
-            let awaited = record.flags & Record.namesAwaited == 0 ? nil : try body.uint64("awaited task")
+        case .blocked: try takeWaits(record, &body, from: client)
+        case .directEnd:
+            let end = try DirectEnd(decoding: &body, flags: record.flags)
             try record.expectEnd(body)
-            for attempt in attempts { wait(attempt, for: awaited, flags: record.flags, of: client) }
+            direct.take(end, from: client)
         case .workerFinished:
             try ends.finish(record, bytes, of: frame, inside: client)
         }
@@ -135,6 +138,23 @@ final class ClientRecords: Part {
             }
         }
         if objects.isInUse, !client.deliveries.active.isEmpty { chunks.reviewDeliveries() }
+    }
+
+    private func takeWaits(_ record: Record, _ body: inout ByteReader, from client: ClientPeer)
+        throws(WireError)
+    {
+        let attempts = try body.attempts()
+        let awaited = record.flags & Record.namesAwaited == 0 ? nil : try body.uint64("awaited task")
+        try record.expectEnd(body)
+        for attempt in attempts {
+            guard mayBeDirect(attempt) else {
+                wait(attempt, for: awaited, flags: record.flags, of: client)
+                continue
+            }
+            direct.postpone(wait: attempt) { [unowned self] in
+                if !client.isClosed { wait(attempt, for: awaited, flags: record.flags, of: client) }
+            }
+        }
     }
 
     private func wait(_ attempt: AttemptID, for awaited: UInt64?, flags: UInt8, of client: ClientPeer) {
@@ -173,7 +193,7 @@ final class ClientRecords: Part {
         do throws(SubmitRefusal) {
             let missing = frame.missingBytes(of: record)
             guard missing == 0 else { throw SubmitRefusal(lacking: missing) }
-            asked = try usable(options, size: size, of: client)
+            asked = try usable(options, size: size, isDirect: submission.isDirect, of: client)
             if record.flags & Submission.isValue != 0 { try values.checkRoom(forPut: size, of: client) }
             if asked.sharing.isShared { try actors.check(asked.sharing, of: submission.kind) }
             let base = try definitions.requirement(function, codec: arguments.codec)
@@ -278,10 +298,10 @@ final class ClientRecords: Part {
     }
 
     private func usable(
-        _ options: UInt32, size: Int, of client: ClientPeer
+        _ options: UInt32, size: Int, isDirect: Bool, of client: ClientPeer
     ) throws(SubmitRefusal) -> SubmitOptions {
         // The next scheduler runs the tasks of a durable session.
-        guard !leadership.isStopping || client.isDurable else {
+        guard !leadership.isStopping || client.isDurable || isDirect else {
             throw SubmitRefusal(
                 reason: .sessionClosed, message: "the scheduler is stopping; submit it to another one")
         }

@@ -290,7 +290,7 @@ final class Definitions: Part {
             try record.expectEnd(body, attachments: arguments.attachments)
             try setUp(number, StoredRecord(record, of: frame), of: client)
         case .defineFunction, .submit, .cancel, .release, .want, .blocked, .expect, .skip, .memory,
-            .transfer, .batches, .suspend, .call, .demand, .workerFinished, nil:
+            .transfer, .batches, .suspend, .call, .demand, .directEnd, .workerFinished, nil:
             throw WireError("a record of type \(record.type) is no definition")
         }
     }

@@ -126,6 +126,7 @@ final class Joining: Part {
                 Field("bytes", .unsigned(UInt64(configuration.creditBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
                 Field("forgets_options", .flag(true)), Field("suspends", .flag(suspends)),
+                Field("direct", .flag(!client.isLasting)),
             ]
                 + (uploads
                     ? [Field("upload_bytes", .unsigned(UInt64(configuration.objects.objectBytesMin)))] : [])

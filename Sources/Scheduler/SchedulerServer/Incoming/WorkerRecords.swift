@@ -18,15 +18,16 @@ final class WorkerRecords: Part {
     private let batches: LeftSessions
     private let returning: ReturningWorkers
     private let watch: WorkerWatch
+    private let direct: DirectCalls
 
     init(
         _ tables: Tables, _ history: TaskHistory, _ telemetry: Telemetry, _ outbox: Outbox,
         _ ends: AttemptEnds, _ traffic: StoreTraffic, _ hosting: ServiceHosting, _ batches: LeftSessions,
-        _ returning: ReturningWorkers, _ watch: WorkerWatch
+        _ returning: ReturningWorkers, _ watch: WorkerWatch, _ direct: DirectCalls
     ) {
         (self.tables, self.history, self.telemetry, self.outbox) = (tables, history, telemetry, outbox)
         (self.ends, self.traffic, self.hosting, self.batches) = (ends, traffic, hosting, batches)
-        (self.returning, self.watch) = (returning, watch)
+        (self.returning, self.watch, self.direct) = (returning, watch, direct)
     }
 
     func take(
@@ -38,24 +39,17 @@ final class WorkerRecords: Part {
         switch type {
         case .workerFinished:
             if worker.isReturning { try returning.adopt(outcome: record, bytes, of: worker) }
-            let isHeld = record.flags & Record.valueIsHeld != 0
-            let finished = try ends.finish(record, bytes, of: frame, by: worker.handle, isHeld: isHeld)
-            if hosting.isInUse { hosting.checkAttempts(of: finished.task) }
-            if !finished.isKnown, isHeld { outbox.forgetValue(of: finished.task, on: worker) }
-        case .workerStarted:
-            for attempt in try attempts(record, bytes) {
-                guard let task = core.task(attempt.task) else { continue }
-                absorb(.attemptStarted(task, attempt: attempt.number, by: worker.handle))
-                telemetry.feed?.started(task, attempt, on: worker.about.session, at: now)
+            if tables.hasDirectOffers, try postpones(outcome: record, bytes, of: frame, from: worker) {
+                return
             }
-        case .returned:
+            try finish(record, bytes, of: frame, from: worker)
+        case .workerStarted, .returned:
             for attempt in try attempts(record, bytes) {
-                guard let task = core.task(attempt.task) else { continue }
-                if record.flags & Record.lacksRoom != 0 {
-                    absorb(.value(.roomLacked(task, attempt: attempt.number, at: worker.handle)))
-                    continue
+                if mayBeDirect(attempt) {
+                    direct.postpone(attempt) { [unowned self] in take(attempt, in: record, from: worker) }
+                } else {
+                    take(attempt, in: record, from: worker)
                 }
-                absorb(.attemptReturned(task, attempt: attempt.number, by: worker.handle))
             }
         case .holding: try returning.take(holding: record, of: frame, from: worker)
         case .report:
@@ -73,6 +67,46 @@ final class WorkerRecords: Part {
         }
     }
 
+    private func finish(
+        _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from worker: WorkerPeer
+    ) throws(WireError) {
+        let isHeld = record.flags & Record.valueIsHeld != 0 && !worker.isClosed
+        let finished = try ends.finish(record, bytes, of: frame, by: worker.handle, isHeld: isHeld)
+        if hosting.isInUse { hosting.checkAttempts(of: finished.task) }
+        if !finished.isKnown, isHeld { outbox.forgetValue(of: finished.task, on: worker) }
+    }
+
+    private func postpones(
+        outcome record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from worker: WorkerPeer
+    ) throws(WireError) -> Bool {
+        var body = record.reader(bytes)
+        let attempt = try OutcomeHead(decoding: &body).attempt
+        guard mayBeDirect(attempt) else { return false }
+        direct.postpone(attempt) { [unowned self] in
+            do {
+                try frame.withBytes(of: 0) { try finish(record, $0, of: frame, from: worker) }
+            } catch {
+                // Its value was in the store of a worker that has left. The call ends as lost.
+                logger.warning(
+                    "an outcome is dropped", metadata: ["attempt": "\(attempt)", "why": "\(error)"])
+            }
+        }
+        return true
+    }
+
+    /// Handles one attempt of a record `started` or `returned`.
+    private func take(_ attempt: AttemptID, in record: Record, from worker: WorkerPeer) {
+        guard let task = core.task(attempt.task) else { return }
+        if record.type == .workerStarted {
+            absorb(.attemptStarted(task, attempt: attempt.number, by: worker.handle))
+            telemetry.feed?.started(task, attempt, on: worker.about.session, at: now)
+        } else if record.flags & Record.lacksRoom != 0 {
+            absorb(.value(.roomLacked(task, attempt: attempt.number, at: worker.handle)))
+        } else {
+            absorb(.attemptReturned(task, attempt: attempt.number, by: worker.handle))
+        }
+    }
+
     private func attempts(_ record: Record, _ bytes: RawSpan) throws(WireError) -> [AttemptID] {
         var body = record.reader(bytes)
         let attempts = try body.attempts()
@@ -87,6 +121,9 @@ final class WorkerRecords: Part {
         let fields = try body.fields(count: count)
         try record.expectEnd(body)
         if case .bytes(let report)? = fields["metrics"]?.value { return configuration.takeMetrics(report) }
+        if case .bytes(let report)? = fields["direct"]?.value {
+            return try direct.offers.take(report: report, from: worker)
+        }
         if let piece = OutputPiece(fields) {
             return history.keep(piece, from: worker)
         }

@@ -37,7 +37,7 @@ extension TaskOptions {
             priority: asked.priority, backoffMilliseconds: asked.backoffMilliseconds,
             backoffMaxMilliseconds: asked.backoffMaxMilliseconds,
             deadlineMilliseconds: asked.deadlineMilliseconds)
-        isRepeated = submission.isRepeated
+        (isRepeated, isDirect) = (submission.isRepeated, submission.isDirect)
         if asked.sharing.isShared { sharing = asked.sharing(of: submission.kind) }
     }
 }

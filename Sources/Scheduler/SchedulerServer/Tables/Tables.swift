@@ -29,6 +29,8 @@ final class Tables: Part {
     weak var observer: (any SchedulerObserver)?
     /// The credit of new sessions.
     var sessionTasks: Int
+    /// Whether any client was ever allowed to call an actor directly.
+    var hasDirectOffers = false
     private(set) var now: Instant
     private(set) var turns: UInt64 = 0
     /// Whether the core was told something after it had decided.

@@ -1,3 +1,4 @@
+internal import TaskModel
 package import Wire
 package import ZeroMQ
 
@@ -12,6 +13,21 @@ package final class ReceivedFrame {
         self.header = header
         self.frame = frame
         self.attachments = attachments
+    }
+
+    /// Makes a frame with one record, as if it had been received.
+    package static func holding(_ type: RecordType, _ writeBody: (inout ByteWriter) -> Void) throws(WireError)
+        -> (frame: ReceivedFrame, record: Record)
+    {
+        let header = FrameHeader(
+            kind: .data, records: 1, session: SessionID(0), epoch: Epoch(0), acknowledged: 0)
+        var writer = ByteWriter()
+        writer.frameHeader(header)
+        let body = writer.beginRecord(type)
+        writeBody(&writer)
+        writer.endRecord(body)
+        let frame = ReceivedFrame(header: header, frame: Message(copying: writer.bytes), attachments: [])
+        return (frame, try frame.records()[0])
     }
 
     package var attachmentCount: Int { attachments.count }

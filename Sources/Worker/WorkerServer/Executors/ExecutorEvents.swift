@@ -44,16 +44,17 @@ extension WorkerLoop {
                     ? .attemptReturned(handle, by: process.index) : .hostBegan(handle, in: process.index)
                 absorb(event)
             }
+        case .directAttempt: try take(directAttempt: record, of: process)
         case .ready:
             guard executors.noteReady(process, try fields(record, of: process), now: now) else { return }
             packages.executorReady(process)
             absorb(.executorReady(process.index))
         case .report:
-            guard case .bytes(let metrics)? = try fields(record, of: process)["metrics"]?.value else {
-                return
-            }
+            let fields = try fields(record, of: process)
+            guard let field = fields["metrics"] ?? fields["direct"] else { return }
+            if field.name == "direct" { process.takesDirectCalls = true }
             // They must not pile up without a scheduler. An older one reads the load from every report.
-            if link.isWelcome { link.report([Field("metrics", .bytes(metrics))] + load(core.snapshot())) }
+            if link.isWelcome { link.report([field] + load(core.snapshot())) }
         case .failed:
             process.failure = try process.input.withBody(record) { (body) throws(WireError) in
                 var reader = ByteReader(body)

@@ -6,6 +6,7 @@ import ZeroMQ
 /// A record that an executor sent. Its body is in the input buffer and valid until the next call of `next`.
 struct ExecutorRecord {
     let type: RecordType
+    let flags: UInt8
     /// Header and body.
     let whole: Range<Int>
     /// Body alone.
@@ -105,7 +106,8 @@ struct ExecutorInput: ~Copyable {
         attachments = []
         open = nil
         return ExecutorRecord(
-            type: header.type, whole: start..<body.upperBound, body: body, attachments: taken)
+            type: header.type, flags: header.flags, whole: start..<body.upperBound, body: body,
+            attachments: taken)
     }
 
     /// Reads the attachments, which follow the body. Their bytes are removed from the buffer, so that the

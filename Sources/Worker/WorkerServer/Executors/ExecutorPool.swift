@@ -86,7 +86,7 @@ final class ExecutorPool {
             Field("wire", .unsigned(UInt64(ProtocolVersion.highest))),
             Field("worker", .unsigned(worker.rawValue)),
             Field("bridge", .string(configuration.bridge)),
-            Field("metrics", .flag(true)),
+            Field("metrics", .flag(true)), Field("direct", .flag(true)),
             Field("memory_max", .unsigned(configuration.executorMemoryMax ?? 0)),
         ]
         process.write(.greeting) { body in

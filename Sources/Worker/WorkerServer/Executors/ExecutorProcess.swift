@@ -32,6 +32,8 @@ final class ExecutorProcess {
     var closeDeadline = Instant.distantFuture
     /// What the executor reported when it became ready; empty before.
     var fields: [Field] = []
+    /// If so, the end of its journal is reserved for a call that it has not announced.
+    var takesDirectCalls = false
     /// Why the executor cannot run tasks, as reported by itself.
     var failure: String?
     /// Whether it was told to end because the next attempt needs another process.
@@ -84,14 +86,16 @@ final class ExecutorProcess {
     /// How the process ended; nil while it runs.
     func reap() throws(PosixError) -> ExitStatus? { try child.reap() }
 
-    /// The results that the executor had not sent when it died.
+    /// The results that the executor had not sent when it died, and the direct call that it was running.
     func unwrittenResults() -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: Limits.executorJournalBytes)
         guard case .bytes(let read)? = try? journal.read(into: &bytes, position: 0), read > Self.journalHeader
         else { return [] }
         let count = bytes[..<4].reversed().reduce(0) { $0 << 8 | Int($1) }
-        guard count > 0, count <= read - Self.journalHeader else { return [] }
+        guard count <= read - Self.journalHeader else { return [] }
+        let end = bytes.suffix(takesDirectCalls ? Limits.directJournalBytes : 0)
         return Array(bytes[Self.journalHeader..<(Self.journalHeader + count)])
+            + end.dropFirst().prefix(Int(end.first ?? 0))
     }
 
     private static let journalHeader = 64

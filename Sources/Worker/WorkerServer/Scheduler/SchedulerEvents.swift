@@ -31,6 +31,7 @@ extension WorkerLoop {
         }
         switch type {
         case .assign: try assign(record, of: frame)
+        case .directAttempt: try take(inquiry: record, of: frame)
         case .function: try define(record, of: frame)
         case .workerSetup: try addSetup(record, of: frame)
         case .retract, .stop:

@@ -1,0 +1,209 @@
+// The client's part of direct calls; see docs/internals/direct-calls.md.
+
+import Posix
+import Synchronization
+import TaskModel
+import Wire
+
+extension Limits {
+    /// How long a caller keeps its thread for the answer of an actor whose calls are shorter than this.
+    /// Suspending would add two wake-ups, which take as long as such a call.
+    fileprivate static let directWaitMax = Interval.microseconds(500)
+}
+
+struct DirectCalls: ~Copyable {
+    fileprivate struct Callee {
+        var lastCall: UInt64 = 0
+        var connection: DirectConnection?
+    }
+
+    /// Whether the scheduler allows them, and is taking this client's records.
+    var isPossible = false
+    /// Whether the loop wakes by itself within `directReportDelay`.
+    fileprivate(set) var isTicking = false
+    fileprivate var hasNews = false
+    /// A caller that always gets its answer without suspending would keep other Swift tasks from running.
+    fileprivate var isYieldDue = false
+    /// By the id of the actor.
+    fileprivate var callees: [String: Callee] = [:]
+    fileprivate var calleesAtLastSweep = 0
+    fileprivate var connections: [DirectConnection] = []
+    fileprivate var connectsFrom = Instant.origin
+    /// Reports the end of each connection, and the answers that the loop reads. Nil until the first offer.
+    fileprivate var poller: Poller?
+
+    fileprivate func setReader(_ reader: DirectConnection.Reader, of connection: DirectConnection) {
+        guard let before = connection.call?.reader, !connection.isClosed else { return }
+        connection.call?.reader = reader
+        guard (before == .loop) != (reader == .loop) else { return }
+        let descriptor = connection.socket.rawValue
+        // If it fails, the answer is read when the call has timed out.
+        try? poller?.change(descriptor, to: reader == .loop ? .readable : [], token: UInt64(descriptor))
+    }
+
+    fileprivate mutating func close(_ connection: DirectConnection) {
+        (connection.isClosed, connection.isAllowed) = (true, false)
+        // It fails only for a connection that was closed before.
+        try? poller?.unwatch(connection.socket.rawValue)
+        connections.removeAll { $0 === connection }
+        for (actor, callee) in callees where callee.connection === connection {
+            callees[actor]?.connection = nil
+        }
+    }
+}
+
+extension ClientSession.State {
+    /// Sends a call to the executor of its actor if that is possible, and sets the flags of its submission.
+    mutating func route(_ task: inout Submitted, to actor: String, isStream: Bool) -> Bool {
+        if direct.callees.count > 2 * direct.calleesAtLastSweep + 8 {
+            direct.callees = direct.callees.filter { $1.connection != nil || entries[$1.lastCall] != nil }
+            direct.calleesAtLastSweep = direct.callees.count
+        }
+        let before = direct.callees[actor, default: .init()].noteCall(task.sequence)
+        if direct.isPossible, !isStream, task.dependencies.isEmpty, case .bytes(let bytes) = task.arguments,
+            bytes.count < Limits.inlineBytesMax
+        {
+            if before.connection?.send(task, bytes) == true {
+                (task.directFlags, direct.hasNews) = (Submission.isDirect, true)
+                entries[task.sequence]?.connection = before.connection
+                return true
+            }
+            if entries[before.lastCall] == nil { task.directFlags = Submission.asksForDirect }
+        }
+        before.connection?.hurry()
+        return false
+    }
+
+    /// Queues the answer for the scheduler, and returns it. Nil if there is none yet.
+    fileprivate mutating func takeAnswer(of connection: DirectConnection, isLastChance: Bool = false)
+        -> DirectConnection.Answer?
+    {
+        guard let answer = connection.receive(isLastChance: isLastChance) else { return nil }
+        direct.setReader(.nobody, of: connection)
+        connection.call = nil
+        switch answer {
+        case .value(_, let record): outbox.append(.directAnswer(record))
+        case .end(let record, let isBroken):
+            outbox.append(.directAnswer(record))
+            connection.isAllowed = false
+            guard isBroken else { break }
+            direct.connectsFrom = MonotonicClock.now + Limits.directConnectPause
+            direct.close(connection)
+        }
+        return answer
+    }
+
+    /// The connection on which the answer to this task is still to come.
+    fileprivate func connection(of task: TaskID) -> DirectConnection? {
+        let connection = entries[task.sequence]?.connection
+        return connection?.call?.assignment.attempt.task == task ? connection : nil
+    }
+}
+
+extension DirectCalls.Callee {
+    /// Returns its former state.
+    fileprivate mutating func noteCall(_ sequence: UInt64) -> Self {
+        defer { lastCall = sequence }
+        return self
+    }
+}
+
+extension ClientSession {
+    /// Waits a moment for the answer to a direct call, and then leaves that to the loop.
+    nonisolated(nonsending) func awaitDirectAnswer(to task: TaskID) async -> ReceivedOutcome? {
+        let isCancelled = Task.isCancelled
+        let socket = state.withLock { state -> PacketSocket? in
+            guard let connection = state.connection(of: task), connection.call?.wasAwaited == false else {
+                return nil
+            }
+            connection.call?.wasAwaited = true
+            let waits = !isCancelled && connection.lastRan < Limits.directWaitMax
+            state.direct.setReader(waits ? .caller : .loop, of: connection)
+            return waits ? connection.socket : nil
+        }
+        guard let socket else { return nil }
+        socket.awaitInput(atMost: Limits.directWaitMax)
+        var (mustWake, mustYield) = (false, false)
+        let outcome = state.withLock { state -> ReceivedOutcome? in
+            guard let connection = state.connection(of: task) else { return nil }
+            switch state.takeAnswer(of: connection) {
+            case nil: state.direct.setReader(.loop, of: connection)
+            case .end: mustWake = state.mustWake()
+            case .value(let outcome, _):
+                // Later tasks may be waiting for it at the scheduler.
+                let isNeeded = !connection.isAllowed || state.entries[task.sequence]?.isArgument == true
+                mustWake = isNeeded && state.mustWake()
+                mustYield = exchange(&state.direct.isYieldDue, with: false)
+                return outcome
+            }
+            return nil
+        }
+        if let outcome { _ = finish(outcome) }
+        if mustWake { wake.signal() }
+        if mustYield { await Task.yield() }
+        return outcome
+    }
+
+    /// - Parameter watch: is given the descriptor that the loop has to watch from now on.
+    func take(_ offer: DirectOffer, watch: (Int32) throws -> Void) {
+        guard let actor = offer.assignment.host?.task.description else { return }
+        state.withLock { state in
+            guard let callee = state.direct.callees[actor],
+                offer.assignment.attempt.task == TaskID(session: state.id, sequence: callee.lastCall)
+            else { return }
+            if let connection = callee.connection {
+                if connection.address == offer.address { return connection.take(offer) }
+                state.direct.close(connection)
+            }
+            let now = MonotonicClock.now
+            guard now >= state.direct.connectsFrom,
+                state.direct.connections.count < Limits.directConnectionsMax
+            else { return }
+            do {
+                if state.direct.poller == nil {
+                    let poller = try Poller()
+                    try watch(poller.rawValue)
+                    state.direct.poller = consume poller
+                }
+                let connection = try DirectConnection(offer)
+                let descriptor = connection.socket.rawValue
+                try state.direct.poller?.watch(descriptor, for: [], token: UInt64(descriptor))
+                connection.take(offer)
+                state.direct.connections.append(connection)
+                state.direct.callees[actor] = .init(lastCall: callee.lastCall, connection: connection)
+            } catch {
+                // The executor is of another user or container, so its calls go through the scheduler.
+                state.direct.connectsFrom = now + Limits.directConnectPause
+            }
+        }
+    }
+
+    /// Reads the answers that no caller waits for. The loop calls it before it takes the requests.
+    /// - Returns: when to call it again.
+    func tendDirectCalls(hasInput: Bool, isPossible: Bool, now: Instant) -> Instant {
+        var outcomes: [ReceivedOutcome] = []
+        let isTicking = state.withLock { state in
+            state.direct.isPossible = isPossible
+            // If it fails, the answers are read when their calls have timed out.
+            let ready = hasInput ? (try? state.direct.poller?.wait(until: now, now: now)) ?? [] : []
+            var isBusy = exchange(&state.direct.hasNews, with: false)
+            for connection in state.direct.connections {
+                let found = ready.first { $0.token == connection.socket.rawValue }?.readiness
+                let isLate = connection.call.map { now - $0.sentAt > Limits.directAnswerTimeout } == true
+                let ends = isLate || found?.isSubset(of: .readable) == false
+                if ends || found != nil,
+                    case .value(let outcome, _)? = state.takeAnswer(of: connection, isLastChance: ends)
+                {
+                    outcomes.append(outcome)
+                }
+                if ends { state.direct.close(connection) }
+                if connection.call?.reader == .nobody { state.direct.setReader(.loop, of: connection) }
+                if connection.call != nil { isBusy = true }
+            }
+            (state.direct.isTicking, state.direct.isYieldDue) = (isBusy, isBusy)
+            return isBusy
+        }
+        for outcome in outcomes { _ = finish(outcome) }
+        return isTicking ? now + Limits.directReportDelay : .distantFuture
+    }
+}
