@@ -1,4 +1,4 @@
-"""What the cancellation of an `await` means for the task: it goes on while anyone waits, and a job always.
+"""Awaits a future. If the `await` is cancelled, the task goes on while anyone waits, and a job always.
 
 Each way to await a future wraps it in one of asyncio, and asyncio passes a cancellation on by a plain call of
 `cancel`. It has no hook for that, so its calls and its callbacks are known by their module.
@@ -6,17 +6,46 @@ Each way to await a future wraps it in one of asyncio, and asyncio passes a canc
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, Final
 
-from ._ledger import Ledger, Watchers, outcome_lock
+from ._ledger import Ledger, Watchers, has_failed, lacks_value, outcome_lock
 
 if TYPE_CHECKING:
     import asyncio
 
 ASYNCIO: Final = "asyncio.futures"
 
-#: The `id` of a future for each thread that is blocked on it.
+#: The `id` of a future for each thread that is blocked on it, and each `await` without a wrapper.
 blocked_on: Final[list[int]] = []
+
+
+def await_value(future: Any, owner: Any, watch: Callable[[], Watchers]) -> Generator[Any, None, Any]:
+    """See `Future.__await__`. `watch` returns the watchers of the future."""
+    import asyncio
+
+    ledger, wrapped, noted = owner.ledger, None, None
+    try:
+        if future.sequence in ledger.unanswered:
+            blocked_on.append(id(future))
+            try:
+                yield from ledger.direct.turns(future)
+            finally:
+                blocked_on.remove(id(future))
+            if not lacks_value(future) and not has_failed(future):
+                return future.result()
+        wrapped = asyncio.wrap_future(future)
+        noted = owner.noted_await(wrapped.get_loop())
+        return (yield from wrapped.__await__())
+    except asyncio.CancelledError:
+        if wrapped is not None:
+            wrapped.cancel()
+        if not future.done() and not goes_on(future, watch(), ledger):
+            future.cancel(running=True)
+        raise
+    finally:
+        if noted is not None:
+            noted.end()
 
 
 def goes_on(future: Any, watchers: Watchers, ledger: Ledger) -> bool:

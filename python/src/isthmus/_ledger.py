@@ -25,6 +25,7 @@ from ._base.interrupts import TasksByCell
 from ._base.locks import plain_lock, reentrant_lock
 from ._outcomes import RawOutcome, choices, status
 from ._protocol import wire
+from ._protocol.direct import DirectAnswers, Unanswered
 from ._protocol.flow import Credit, Uploads
 from ._protocol.session import Session
 from .options import TaskOptions
@@ -233,10 +234,11 @@ class Ledger:
     # CPython reads the attributes of an object more slowly if it has over 30 of them and no slots.
     __slots__ = (
         "_released_at", "accepted", "attached", "backends", "call_back", "calls", "cells", "credit",
-        "detached", "engines", "failures", "functions_lock", "given_up", "has_failed", "has_unfetched",
-        "hosts", "inner", "labels_tasks", "lacking_task", "last_call", "lead_lock", "leaves_tasks",
-        "link_lock", "noted_choices", "outbox_lock", "questions", "refusal", "released", "releases_large",
-        "reports", "requests", "returns", "sequence", "services", "session", "ships_code", "table", "uploads",
+        "detached", "direct", "engines", "failures", "functions_lock", "given_up", "has_failed",
+        "has_unfetched", "hosts", "inner", "labels_tasks", "lacking_task", "last_call", "lead_lock",
+        "leaves_tasks", "link_lock", "noted_choices", "outbox_lock", "questions", "refusal", "released",
+        "releases_large", "reports", "requests", "returns", "sequence", "services", "session", "ships_code",
+        "table", "unanswered", "uploads",
     )  # fmt: skip
 
     def __init__(self, call_back: Callable[[Any, Callbacks], None], session: int = 0) -> None:
@@ -295,6 +297,10 @@ class Ledger:
         self.services: Sequence[str] = ()
         self.calls: OpenCalls | None = None
         self.last_call = 0
+        #: Exists once an actor was called.
+        self.direct: DirectAnswers | None = None
+        #: The direct calls without an answer, by sequence number. Protected by `outbox_lock`.
+        self.unanswered: dict[int, Unanswered] = {}
         #: How often the client has returned to a scheduler that has restored its session.
         self.returns = 0
         #: The name of the batch if the client is detached.
@@ -324,6 +330,8 @@ class Ledger:
             entry._watchers = None
         if self.calls is not None:
             self.calls.forked()
+        if self.direct is not None:
+            self.direct.forked()
         self.refusal = None
         self.credit.grant()
 

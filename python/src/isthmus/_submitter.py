@@ -7,7 +7,7 @@ import pickle
 import sys
 from collections.abc import Callable
 from concurrent.futures import CancelledError
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from isthmus_bridge.graphs import Listing
 from isthmus_bridge.pickles.large_bytes import OUT_OF_BAND_BYTES_MIN, with_out_of_band
@@ -47,6 +47,9 @@ from .errors import LimitExceeded, pickling_error
 from .future import Future, failed, set_limits
 from .options import SwiftFunction, TaskOptions
 
+if TYPE_CHECKING:
+    from ._direct.calls import ActorCalls
+
 T = TypeVar("T")
 
 _dumps = pickle.dumps
@@ -68,8 +71,8 @@ class Submitter:
     """Converts calls to tasks of one session. Whatever has it reaches the rest through `engine`."""
 
     __slots__ = (
-        "_by_name", "_cached", "_known", "_ledger", "_listings", "_merged", "_outbox", "_outbox_lock",
-        "_registered", "_running", "_snapshot", "_table", "_values", "engine", "initializer",
+        "_actors", "_by_name", "_cached", "_known", "_ledger", "_listings", "_merged", "_outbox",
+        "_outbox_lock", "_registered", "_running", "_snapshot", "_table", "_values", "engine", "initializer",
     )  # fmt: skip
 
     def __init__(self, engine: Engine) -> None:
@@ -91,6 +94,7 @@ class Submitter:
         #: The modules whose functions are sent by value, as of the time when the functions were defined.
         self._registered = frozenset(registered)
         self._cached: Any = None
+        self._actors: ActorCalls | None = None
         #: The Python initializer of the session, with its arguments.
         self.initializer: tuple[Any, ...] = ()
 
@@ -99,6 +103,15 @@ class Submitter:
         if self._cached is None:
             self._cached = makes_cached_calls[0](self)
         return self._cached
+
+    def _actor_calls(self) -> ActorCalls:
+        from ._direct.calls import ActorCalls
+
+        made = ActorCalls(self.engine, self._check)
+        with self._outbox_lock:
+            if self._actors is None:
+                self._actors, self._ledger.direct = made, made.answers
+        return self._actors
 
     def submit(  # noqa: PLR0912, PLR0915 - what runs for each task, in one piece
         self, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
@@ -149,6 +162,9 @@ class Submitter:
             ):  # fmt: skip
                 payload = wire.Payload(wire.PICKLE, data, buffers or ())
                 return self.add(number, options, wire.KIND_PYTHON, payload, dependencies or [])
+            if options.callee:
+                calls = self._actors or self._actor_calls()
+                return calls.submit(number, options, wire.KIND_PYTHON, wire.PICKLE, data, dependencies)
             size = count + _HEAD + 8 * links
             outbox, ledger = self._outbox, self._ledger
             credit = ledger.credit
@@ -259,6 +275,9 @@ class Submitter:
             codec, plain, buffers = arguments
             arguments = wire.Payload(codec, with_context(codec, plain, options.given.name), buffers)
         count = len(arguments.data) + sum(map(len, arguments.buffers))
+        if options.callee and count < limits.INLINE_BYTES_MAX and not (arguments.buffers or dependencies):
+            calls = self._actors or self._actor_calls()
+            return calls.submit(number, options, kind, arguments.codec, bytes(arguments.data), None)
         size = count + _HEAD + 8 * len(dependencies)
         if size > limits.PAYLOAD_BYTES_MAX:
             raise LimitExceeded(too_large(size), size)
@@ -294,6 +313,8 @@ class Submitter:
                     chosen = outbox.define_options(options)
                     if ledger.labels_tasks:
                         set_label(future, number, options.given)
+                    if options.callee and self._actors:
+                        self._actors.note(options.callee)
                     record = wire.submit(
                         sequence, number, chosen, kind, payload, dependencies, parent,
                         len(attachments), flags,
@@ -458,27 +479,6 @@ class Submitter:
     def options(self, options: TaskOptions) -> OptionSet:
         """The options in the form that the other methods take."""
         return option_set(options)
-
-    def set_up(self, initializer: Callable[..., object], initargs: tuple[Any, ...]) -> None:
-        """Make each executor of the function's language call it before its first task of this session.
-
-        Raises:
-            TypeError: an argument of a Swift function cannot be represented in Swift, or is a future.
-        """
-        if isinstance(initializer, SwiftFunction):
-            if isinstance(initializer, _command.Command):
-                raise TypeError("a command is no initializer: submit it, or call it from a function")
-            number = swift_number(self._outbox, initializer)
-            given = neutral_arguments(self.engine, initargs, {})
-            if given.dependencies:
-                raise TypeError("an initializer runs before all tasks, so a future cannot be its argument")
-            payload, attachments = wire.payload(wire.NEUTRAL, given.data, ())
-        else:
-            number, self.initializer = self.define_value(initializer), (initializer, initargs)
-            packed = pack(self.engine, (initargs, {}))
-            payload, attachments = wire.payload(wire.PICKLE, packed.data, packed.buffers)
-        with self._outbox_lock:
-            self._outbox.add(wire.setup(number, payload, len(attachments)), attachments)
 
     def failed(self, error: BaseException, late: bool = False) -> Future[Any]:
         """A failed future, for a call that could not be submitted."""

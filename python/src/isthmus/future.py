@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from isthmus_bridge.dependencies import dependency
 
 from . import _outcomes as outcomes
-from ._awaiting import ASYNCIO, blocked_on, goes_on
+from ._awaiting import ASYNCIO, await_value, blocked_on, goes_on
 from ._base.durations import Duration, in_seconds
 from ._base.limits import INLINE_BYTES_MAX
 from ._hyperlink import html_table
@@ -137,6 +137,8 @@ class Future(Entry[T], pickling.Dependency):
 
         @property
         def _waiters(self) -> list[Any]:
+            if line := self._owner.ledger.unanswered.get(self.sequence):
+                line.watch()
             return self._owner.noted_waiters(self._watch().waiters)
 
     @property
@@ -277,20 +279,7 @@ class Future(Entry[T], pickling.Dependency):
         return head.output if isinstance(head, outcomes.Details) else outcomes.Output()
 
     def __await__(self) -> Generator[Any, None, T]:
-        import asyncio
-
-        wrapped = asyncio.wrap_future(self)
-        noted = self._owner.noted_await(wrapped.get_loop())
-        try:
-            return (yield from wrapped.__await__())
-        except asyncio.CancelledError:
-            wrapped.cancel()
-            if not self.done() and not goes_on(self, self._watch(), self._owner.ledger):
-                self.cancel(running=True)
-            raise
-        finally:
-            if noted is not None:
-                noted.end()
+        return await_value(self, self._owner, self._watch)
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle a reference to the task's value, so that a future can be an argument of another task."""

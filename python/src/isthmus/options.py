@@ -73,6 +73,8 @@ class ActorRole(NamedTuple):
     about: str = ""
     restarts: int = 0
     concurrency: int = 1
+    #: Whether the call is a stream, which never goes straight to the executor.
+    is_stream: bool = False
 
     def fields(self) -> dict[str, FieldValue]:
         """The fields for the protocol."""

@@ -12,15 +12,12 @@ from collections.abc import Generator, Sequence
 from typing import Final, TypeAlias
 
 from .._transport import segments as _segments
+from .._transport.peers import connect_to_own
 from .units import Bytes, Reply, ReplyReader, whole_reply
 
 _READ_BYTES: Final = 64 << 10
 _ANCILLARY_BYTES: Final = socket.CMSG_SPACE(4)
-_CREDENTIALS: Final = struct.Struct("iII")
-#: All users that a user namespace does not map appear under this id.
-_UNMAPPED_USER: Final = 65534
-# Only Linux has these.
-_PEER_CREDENTIALS: Final[int] = getattr(socket, "SO_PEERCRED", 0)
+# Only Linux has it.
 _CLOSE_ON_EXEC: Final[int] = getattr(socket, "MSG_CMSG_CLOEXEC", 0)
 #: As a plain integer, because `&` of an enum runs Python code for each reply.
 _TRUNCATED: Final = int(socket.MSG_CTRUNC)
@@ -36,23 +33,10 @@ class Line:
     """Raises `OSError` unless the node is on this machine, and belongs to this user."""
 
     def __init__(self, node: int) -> None:
-        if not _PEER_CREDENTIALS:
-            raise OSError("workers run only on Linux")
         self.node = node
         #: The node's shared counters, which guard near copies. They come before the first reply.
         self.counters: memoryview | None = None
-        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        try:
-            self.socket.setblocking(False)
-            self.socket.connect(f"\0isthmus-cache-{node}")
-            # Any process can take an abstract name, and values may be pickles.
-            credentials = self.socket.getsockopt(socket.SOL_SOCKET, _PEER_CREDENTIALS, _CREDENTIALS.size)
-            user = _CREDENTIALS.unpack(credentials)[1]
-            if user != os.geteuid() or user == _UNMAPPED_USER:
-                raise PermissionError(f"the node belongs to the user {user}")
-        except BaseException:
-            self.socket.close()
-            raise
+        self.socket = connect_to_own(f"\0isthmus-cache-{node}", socket.SOCK_STREAM)
         self._poll = select.poll()
         self._events = 0
 

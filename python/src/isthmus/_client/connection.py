@@ -33,6 +33,7 @@ from ..options import TaskOptions
 from . import metric_outlet, process_events
 from .arguments import Durability, introduction
 from .embedded import Cluster
+from .initializer import set_up
 
 
 class Settings(NamedTuple):
@@ -147,7 +148,7 @@ class Connection:
         if given.initializer is not None:
             engine.link.has_initializer = True
             with Tie(engine, TaskOptions(), "an initializer runs everywhere").pickling(warns=False):
-                submitter.set_up(given.initializer, given.initargs)
+                set_up(submitter, given.initializer, given.initargs)
         if shipment.env:
             # Like the initializer, the variables may change results, so they count in the keys of the cache.
             submitter.initializer += (sorted(shipment.env.items()),)

@@ -22,13 +22,15 @@ class Hosts:
         self._sequences: frozenset[int] = frozenset()
         #: How many there were when the last one was made.
         self.count = 0
+        #: The sequence number of the last one.
+        self.last = 0
         self._give_up_at: float | None = None
 
     def add(self, sequence: int) -> None:
         """A task is an actor."""
         with self._link.outbox.lock:
             self._sequences = frozenset({sequence, *(one for one in self._sequences if one in self._table)})
-            self.count = len(self._sequences)
+            self.count, self.last = len(self._sequences), max(self.last, sequence)
 
     def without(self, sequences: Iterable[int]) -> list[int]:
         """The tasks among these that are not actors."""

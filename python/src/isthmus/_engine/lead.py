@@ -33,8 +33,8 @@ from .waker import CLOSED, Waker
 
 _monotonic = time.monotonic
 
-#: The channel's descriptor, whether data was waiting to be written, and the poller.
-Poller = tuple[int, bool, select.poll]
+#: The channel's descriptor, whether data was waiting to be written, the poller, and `direct_input`.
+Poller = tuple[int, bool, select.poll, int]
 
 
 class Lead:
@@ -60,6 +60,8 @@ class Lead:
         self.waker: Waker = Waker()
         #: Becomes readable when the embedded cluster has ended; -1 without one.
         self.process_end = -1
+        #: Becomes readable when direct calls have to be tended; -1 before the first.
+        self.direct_input = -1
         #: The client's background thread. While it waits, nobody runs callbacks.
         self.thread: threading.Thread | None = None
         self._poller: Poller | None = None
@@ -84,6 +86,8 @@ class Lead:
                 "a signal handler cannot wait for a task here: it interrupted an operation of the client "
                 "that continues only after the handler. Set a flag in the handler, and wait later"
             )
+        if self._ledger.unanswered and self._is_answered(awaited, timeout, cancellation):
+            return True
         lead = self._ledger.lead_lock
         while True:
             leads = True
@@ -109,6 +113,15 @@ class Lead:
             self._follow(awaited, remaining)
             if awaited.done():
                 return True
+
+    def _is_answered(
+        self, awaited: Awaited, timeout: float | None, cancellation: CancellationCheck | Stop | None
+    ) -> bool:
+        """The answer to a direct call needs no leader."""
+        if cancellation is not None:
+            cancellation.raise_if_cancelled()
+        direct = self._ledger.direct
+        return direct is not None and direct.wait(awaited, timeout)
 
     def _drive(
         self, awaited: Awaited, deadline: float | None, cancellation: CancellationCheck | Stop | None
@@ -178,27 +191,32 @@ class Lead:
     def fitting_poller(self, cached: Poller | None, waker: Waker) -> Poller:
         """`cached` if it still fits the state of the channel, or else a new one."""
         channel = self._link.channel
-        if cached is None or cached[0] != channel.descriptor or cached[1] != channel.has_unsent:
+        if (
+            cached is None or cached[0] != channel.descriptor or cached[1] != channel.has_unsent
+            or cached[3] != self.direct_input
+        ):  # fmt: skip
             return self.make_poller(waker)
         return cached
 
     def make_poller(self, waker: Waker) -> Poller:
         """Create a poller for a thread that sleeps until the link has data or `waker` wakes it."""
         channel = self._link.channel
-        descriptor, writes = channel.descriptor, channel.has_unsent
+        descriptor, writes, direct = channel.descriptor, channel.has_unsent, self.direct_input
         poller = select.poll()
-        for source in (waker.descriptor, descriptor, self.process_end):
+        for source in (waker.descriptor, descriptor, self.process_end, direct):
             if source >= 0:
                 poller.register(source, select.POLLIN)
         if writes and descriptor >= 0:
             poller.register(descriptor, select.POLLIN | select.POLLOUT)
-        return descriptor, writes, poller
+        return descriptor, writes, poller, direct
 
     def sleep(self, poller: select.poll, waker: Waker, seconds: float) -> None:
         """Sleep until data arrives, the thread is woken, or the time is up."""
         for descriptor, _ in poller.poll(math.ceil(seconds * 1000)):
             if descriptor == waker.descriptor:
                 waker.clear()
+            elif descriptor == self.direct_input and self._ledger.direct is not None:
+                self._ledger.direct.has_input = True
             elif descriptor == self.process_end:
                 self.process_end = -1
                 self._poller = None
@@ -218,7 +236,7 @@ class Lead:
         self.closed.set()
         self.is_taken = False
         self._depth = self.followers = 0
-        self.waker, self._poller, self.process_end = CLOSED, None, -1
+        self.waker, self._poller, self.process_end, self.direct_input = CLOSED, None, -1, -1
 
 
 def _nothing() -> None:

@@ -80,6 +80,8 @@ class Ending:
         ledger = self._ledger
         if ledger.calls is not None:
             ledger.calls.end(error)
+        if ledger.direct is not None:
+            ledger.direct.end()
         for future, callbacks in self._unfetched.fail(error):
             if callbacks:
                 ledger.call_back(future, callbacks)
@@ -98,6 +100,8 @@ class Ending:
     def lose(self, what: str, code: str) -> None:
         """End every task with an error that says what is known about it."""
         unfinished, sent, accepted = len(self._ledger.table), self._outbox.tasks_sent, self._ledger.accepted
+        if self._ledger.direct is not None:
+            sent = max(sent, self._ledger.direct.last_call)
         advice = "Make a new Client."
         if self.renews:
             advice = "The client goes on with a new session: submit again what is still needed."

@@ -136,6 +136,7 @@ class Joining:
         ]
         self._outbox.forgets_options = "forgets_options" in fields
         self._outbox.suspends = fields.get("suspends") is True
+        self._outbox.allows_direct = fields.get("direct") is True
         self._outage.expect_return(number(fields, "outage_ms", 0) / 1_000)
         if "durability" in fields and not self.welcomed:
             self.durability = str(fields["durability"])

@@ -9,6 +9,7 @@ processed, so each side repeats what the other lacks, and duplicates are ignored
 
 from __future__ import annotations
 
+import math
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
@@ -107,7 +108,8 @@ class Link:
 
     def release(self) -> None:
         """Release the outcomes whose futures no longer exist."""
-        if self.ledger.released:
+        # A release would take the deferred records along, and wake the scheduler for each direct call.
+        if self.ledger.released and (self._direct_due() == math.inf or self.ledger.release_is_due()):
             self._guarded(self._release)
 
     def rest(self) -> float:
@@ -157,7 +159,7 @@ class Link:
         """Say goodbye. The scheduler then drops everything of the session, unless it belongs to a batch."""
         self._closing = True
         ledger = self.ledger
-        if (ledger.leaves_tasks or ledger.detached) and not ledger.has_failed:
+        if (ledger.leaves_tasks or ledger.detached or ledger.direct) and not ledger.has_failed:
             self.push()
         self.ending.close()
         self.joining.history = None
@@ -165,7 +167,7 @@ class Link:
         self._act()
         self.channel.close()
 
-    def _turn(self) -> float:
+    def _turn(self) -> float:  # noqa: PLR0912 - each step is skipped without a call
         # However fast short messages arrive, every second turn does everything.
         frame = None if self._was_short else self.channel.receive_short()
         self._was_short = frame is not None
@@ -184,6 +186,8 @@ class Link:
         if ledger.released and ledger.release_is_due():
             self._release()
         self.suspension.tend()
+        if ledger.direct is not None:
+            ledger.direct.tend()
         if self.outbox:
             self._push()
         if self.answers or self.receiver.transfers.runs:
@@ -204,10 +208,16 @@ class Link:
             return 0.0
         return self._sleep_limit()
 
+    def _direct_due(self) -> float:
+        direct = self.ledger.direct
+        return math.inf if direct is None else direct.due
+
     def _sleep_limit(self) -> float:
         longest = limits.RELEASE_SECONDS_MAX if self.ledger.released else 1.0
         if self.suspension.request:
             longest = min(longest, self.suspension.seconds_left())
+        if self.ledger.direct is not None:
+            longest = min(longest, self._direct_due() - _monotonic())
         if self.search.is_eager:
             longest = min(longest, self.search.sleep_limit(self.session))
         return max(0.0, min((self.session.wake_up - _monotonic_ns()) / 1e9, longest))
@@ -268,6 +278,8 @@ class Link:
         if single.send(self):
             return not self.channel.has_unsent
         session, outbox = self.session, self.outbox
+        if self.ledger.unanswered and self.ledger.direct is not None:
+            self.ledger.direct.watch_needed()
         # Released outcomes are sent together with the tasks.
         if self.ledger.released and self.ledger.release_is_due(limits.RELEASE_SECONDS):
             self._release()

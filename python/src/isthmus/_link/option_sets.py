@@ -18,13 +18,16 @@ from ..options import TaskOptions
 class OptionSet:
     """Options with their encoding. Raises `LimitExceeded` if the protocol cannot hold them."""
 
-    __slots__ = ("encoded", "given", "unnamed")
+    __slots__ = ("callee", "encoded", "given", "is_stream", "unnamed")
 
     def __init__(self, given: TaskOptions, unnamed: OptionSet | None = None) -> None:
         self.given = given
         self.encoded = wire.option_fields(given.fields())
         #: The user's own options, if these only add a name for listings.
         self.unnamed = unnamed
+        role = given.role
+        #: The id of the actor that is called, or "", and whether the call is a stream.
+        self.callee, self.is_stream = (role.callee or "", role.is_stream) if role else ("", False)
 
 
 DEFAULTS: Final = OptionSet(TaskOptions())

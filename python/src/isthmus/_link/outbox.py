@@ -48,6 +48,10 @@ class Outbox:
         self.tasks = 0
         self.task_bytes = 0
         self.attachments: list[wire.Bytes] = []
+        #: Records of direct calls, with the same counts. They precede `records`, and go with the next frame,
+        #: but are no reason to send one.
+        self.deferred: list[bytes] = []
+        self.deferred_size = self.deferred_tasks = self.deferred_task_bytes = 0
         self._frames: deque[Frame] = deque()
         self._functions = 0
         #: Numbers of functions that never change, by the function itself.
@@ -66,6 +70,8 @@ class Outbox:
         self.forgets_options = False
         #: Whether it knows the record `suspend`.
         self.suspends = False
+        #: Whether it offers direct calls.
+        self.allows_direct = False
         #: Only the clients of an embedded cluster have one.
         self.folder: FolderWatch | None = None
 
@@ -91,10 +97,18 @@ class Outbox:
 
     def close_frame(self) -> None:
         """Close the frame being gathered. The caller holds the lock."""
+        if self.deferred:
+            # No calls in these lines; see `interrupts`.
+            self.records, self.deferred = self.deferred + self.records, []
+            self.size += self.deferred_size
+            self.tasks += self.deferred_tasks
+            self.task_bytes += self.deferred_task_bytes
+            self.deferred_size = self.deferred_tasks = self.deferred_task_bytes = 0
         # `Engine.send_gathered` has looked for the first task.
         if self.tasks > 1 and self.folder is not None:
             self.folder.look()
-        while self.records:
+        # Records that a signal handler has deferred must not be overtaken.
+        while self.records and not self.deferred:
             records, size = self.records, self.size
             body = b"".join(records)
             closed = (Frame(len(records), self.tasks, self.task_bytes, body, self.attachments),)
@@ -108,7 +122,7 @@ class Outbox:
     def first(self) -> Frame | None:
         """The next frame to send. It stays in the outbox until `sent` is called."""
         if not self._frames:
-            if not self.records:
+            if not self.records and not self.deferred:
                 return None
             with self.lock:
                 self.close_frame()
@@ -121,7 +135,7 @@ class Outbox:
 
     def is_one_frame(self) -> bool:
         """Whether the gathered records can be sent as one frame: no attachments and no earlier frames."""
-        return not self._frames and not self.attachments
+        return not self._frames and not self.attachments and not self.deferred
 
     def record_sent(self, records: list[bytes], size: int, task_bytes: int) -> None:
         """The first of these records, a task, was sent as a frame and stored. The caller holds the lock."""
@@ -152,6 +166,7 @@ class Outbox:
     def clear(self) -> None:
         """Drop everything, because the session has ended. The caller holds the lock."""
         self._frames.clear()
+        self.deferred = []
         self.records, self.size, self.attachments = [], 0, []
 
     def define(self, kind: int, codec: int, definition: bytes, buffers: Sequence[bytes] = ()) -> int:

@@ -161,6 +161,8 @@ class Receiver:
                 ledger.started(sequence)
         elif record.type == wire.SUSPENDED:
             self._suspension.take(*wire.decode_report(frame, record, attachments))
+        elif record.type == wire.DIRECT_OFFER and ledger.direct is not None:
+            ledger.direct.offered(frame[record.start : record.end])
         elif record.type == wire.BACKENDS:
             ledger.backends = wire.decode_backends(frame, record)
         elif record.type in (wire.MEMORY_REPORT, wire.BATCH_REPORT):

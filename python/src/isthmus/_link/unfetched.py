@@ -40,6 +40,12 @@ class UnfetchedValues:
 
         Can be called from any thread.
         """
+        line = self._ledger.unanswered.get(future.sequence)
+        if line is not None:
+            # The value of a direct call is expected to be small.
+            if has_callbacks(future):
+                line.watch()
+            return False
         if not self._ledger.has_unfetched or not lacks_value(future):
             return False
         sequence = future.sequence

@@ -222,7 +222,8 @@ def start(
     if options.idempotent is None and not options.retries:
         # Another attempt could not go on anyway, and the outcome of the lost one says what has happened.
         options = replace(options, idempotent=False)
-    number = submitter.options(replace(options, result=None))
+    role = options.role and options.role._replace(is_stream=True)
+    number = submitter.options(replace(options, result=None, role=role))
     reader = Reader(calls, ticket["isthmus.stream"])
     try:
         # The call comes before the task, so that the producer finds its reader.

@@ -1,0 +1,1 @@
+"""Sends lone calls of actors straight to their executors; see docs/internals/direct-calls.md."""

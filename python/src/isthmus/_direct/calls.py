@@ -1,0 +1,191 @@
+"""Submits the calls of actors, and decides for each whether it goes straight to the executor."""
+
+from __future__ import annotations
+
+import math
+import sys
+import time
+from collections.abc import Callable, Sequence
+from typing import Any, Final
+
+from .._base.limits import FRAME_BYTES
+from .._engine.engine import Engine
+from .._ledger import set_label
+from .._link.option_sets import OptionSet
+from .._protocol import wire
+from .._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
+from ..future import Future
+from . import limits, records
+from .answers import EPOLL, Answers
+from .line import Callee, Line, Shape
+
+_monotonic = time.monotonic
+#: Contains "ps1" in interactive sessions; see `interrupts.is_interactive`.
+_system: Final = vars(sys)
+#: The size of a submit record without its inline arguments.
+_HEAD: Final = wire.RECORD_HEADER_BYTES + BODY_BYTES
+
+
+class ActorCalls:
+    """Each call of an actor in a session passes `submit` or `note`. `check` is that of the `Submitter`."""
+
+    __slots__ = ("_callees", "_check", "_engine", "_ledger", "_outbox", "answers")
+
+    def __init__(self, engine: Engine, check: Callable[[int], None]) -> None:
+        self._engine, self._ledger, self._outbox, self._check = engine, engine.ledger, engine.outbox, check
+        self.answers = Answers(engine)
+        self._callees = self.answers.callees
+
+    def note(self, actor: str) -> None:
+        """The next task is a call that cannot be direct. The caller holds the outbox's lock."""
+        callee = self._callees.get(actor)
+        if callee is not None:
+            _hurry(callee)
+            callee.last = -1
+
+    def submit(  # noqa: PLR0912, PLR0915 - what runs for each call, in one piece
+        self, number: int, options: OptionSet, kind: int, codec: int, data: bytes, links: Sequence[int] | None
+    ) -> Future[Any]:
+        """Submit a call with inline arguments. Only a pickle may have `links` to other tasks."""
+        engine, ledger, outbox = self._engine, self._ledger, self._outbox
+        count, credit, table = len(data), ledger.credit, ledger.table
+        size = count + _HEAD + 8 * len(links) if links else count + _HEAD
+        future: Future[Any] | None = None
+        line: Line | None = None
+        try:
+            if (
+                ledger.sequence >= credit.granted_tasks
+                or credit.bytes_submitted + size > credit.granted_bytes
+            ) and not credit.allows(size, ledger.sequence):
+                engine.wait_for_credit(size)
+            if "ps1" in _system:
+                ledger.cells.note(ledger.sequence)
+            if outbox.records and not outbox.tasks:
+                # The actor may look for the effect of an earlier call of a service.
+                engine.push()
+            with outbox.lock:
+                if ledger.refusal is not None or number not in outbox.defined:
+                    self._check(number)
+                future = Future(engine, size)
+                set_label(future, number, options.given)
+                parent = None if engine.blocked is None else engine.blocked.subtasks.parent()
+                while not future.sequence:
+                    sequence = ledger.sequence + 1
+                    try:
+                        chosen, callee = outbox.option_numbers[options.encoded], self._callees[options.callee]
+                    except KeyError:
+                        chosen, callee = outbox.define_options(options), self._callee(options.callee)
+                    flags, line, shape = 0, None, callee.shape
+                    if callee.last not in table and not links and outbox.allows_direct and EPOLL:
+                        shape = number, chosen, outbox.shares_authkey
+                        if number and not options.is_stream:
+                            line = self._line(callee, shape)
+                            flags = records.ASKS if line is None else records.IS_DIRECT
+                    if line is not None:
+                        now, rest = _monotonic(), line.rests.get(shape)
+                    elif callee.last in ledger.unanswered:
+                        _hurry(callee)
+                    if parent is not None:
+                        payload = wire.payload(codec, data)[0]
+                        record = wire.submit(
+                            sequence, number, chosen, kind, payload, links or (), parent, 0, flags
+                        )
+                    elif links:
+                        record = linked_submit(sequence, number, chosen, links, data)
+                    else:
+                        record = pack_submit(
+                            wire.SUBMIT, flags, 0, count + BODY_BYTES, sequence, number, chosen, 0, kind,
+                            0, 0, codec, wire.FORM_INLINE, 0, count,
+                        ) + data  # fmt: skip
+                    length = len(record)
+                    # A signal handler may have submitted a task in the meantime. No calls in the rest of the
+                    # loop; see `interrupts`.
+                    if ledger.sequence >= sequence:
+                        continue
+                    future.sequence = ledger.sequence = callee.last = sequence
+                    table[sequence], callee.shape = future, shape
+                    credit.bytes_submitted += size
+                    if line is not None:
+                        answers = self.answers
+                        line.call, line.sent_at, ledger.unanswered[sequence] = future, now, line
+                        answers.last_call, wakes = sequence, answers.due == math.inf
+                        if wakes:
+                            answers.due = now + limits.REPORT_SECONDS
+                    is_first = not outbox.tasks
+                    if line is None or outbox.records or outbox.deferred_size >= FRAME_BYTES:
+                        outbox.records += (record,)
+                        outbox.size += length
+                        outbox.tasks += 1
+                        outbox.task_bytes += size
+                        sends = is_first or outbox.size >= FRAME_BYTES
+                    else:
+                        outbox.deferred += (record,)
+                        outbox.deferred_size += length
+                        outbox.deferred_tasks += 1
+                        outbox.deferred_task_bytes += size
+                        sends = False
+                if line is not None:
+                    head = records.pack_assign(
+                        wire.ASSIGN, records.ASSIGN_BYTES + count, ledger.session, sequence, rest, codec,
+                        wire.FORM_INLINE, count,
+                    )  # fmt: skip
+                    if not line.send(head + data):
+                        line.break_off(sequence, may_have_begun=False)
+                        line.watch()
+                    if wakes:
+                        engine.lead.drained(1)
+                        engine.wake()
+            if sends:
+                engine.send_gathered(is_first)
+        except BaseException as error:
+            if line is not None and line.call is future:
+                # It may not have been sent, so the next report must not wait for an answer.
+                line.sent_at = -math.inf
+            engine.cancelling.submit_interrupted(future, error)
+            raise
+        return future
+
+    def _callee(self, actor: str) -> Callee:
+        callees = self._callees
+        if len(callees) >= limits.CALLEES_KEPT_MAX:
+            for other, callee in callees.copy().items():
+                if callee.line is None:
+                    callees.pop(other, None)
+        return callees.setdefault(actor, Callee())
+
+    def _line(self, callee: Callee, shape: Shape) -> Line | None:
+        """The line for a call that follows one that has ended; None if it has to go through the scheduler."""
+        if callee.offer is not None:
+            self._take_offer(callee)
+        line, engine = callee.line, self._engine
+        session = engine.link.session
+        if (
+            line is None or callee.started != callee.last or line.call is not None or shape not in line.rests
+            # The records would pile up.
+            or session.phase != "established" or session.is_blocked
+            # The arguments may have the handle of an actor that the scheduler does not know yet.
+            or self._ledger.accepted < engine.hosts.last
+        ):  # fmt: skip
+            return None
+        return line
+
+    def _take_offer(self, callee: Callee) -> None:
+        offer, shape, line, callee.offer = callee.offer, callee.shape, callee.line, None
+        if offer is None or offer.sequence != callee.last:
+            return
+        if line is None or line.offer.name != offer.name:
+            # The line of an earlier executor is closed when that one closes its end.
+            line = self.answers.connect(callee, offer)
+        if line is not None:
+            if len(line.rests) >= limits.OFFERS_KEPT_MAX:
+                line.rests.clear()
+            line.rests[shape], callee.started = offer.rest, offer.sequence
+
+
+def _hurry(callee: Callee) -> None:
+    """If the last call is direct and unanswered, the next one would wait for that at the scheduler."""
+    line = callee.line
+    if line is not None and line.call is not None and line.call.sequence == callee.last:
+        # If it fails, the end of the connection is the answer.
+        line.send(records.HURRY)
+        line.watch()
