@@ -12,7 +12,7 @@ from ._base import limits
 from ._base.durations import Duration, in_seconds
 from ._base.interrupts import is_interactive
 from ._base.threaded import stop_of_thread
-from .future import cancel_interrupted
+from .future import cancel_interrupted, read_answer
 
 #: Polars installs a handler for Ctrl-C after which the system resumes a wait, unless that has a timeout.
 _FOR_EVER_SECONDS = 1e9
@@ -37,10 +37,26 @@ def wait(
             return waited
         timeout -= passed
     try:
+        if (
+            len(futures) <= limits.WAIT_READS_FUTURES_MAX
+            and return_when != concurrent.futures.FIRST_COMPLETED
+        ):
+            timeout -= _read_answers(futures, min(timeout, limits.WAIT_READS_SECONDS))
         return concurrent.futures.wait(futures, timeout, return_when)
     except KeyboardInterrupt:
         cancel_interrupted(futures)
         raise
+
+
+def _read_answers(futures: Iterable[Any], seconds: float) -> float:
+    """Spare direct calls the way through the background thread. Returns how long that took."""
+    began, passed = time.monotonic(), 0.0
+    for future in futures:
+        if passed >= seconds:
+            break
+        read_answer(future, seconds - passed)
+        passed = time.monotonic() - began
+    return passed
 
 
 def as_completed(fs: Iterable[Any], timeout: Duration | None = None) -> Iterator[Any]:

@@ -430,6 +430,16 @@ class Ledger:
             del self.table[sequence]
         return True
 
+    def take_answer(self, entry: Entry[Any], head: bytes, data: bytes) -> bool:
+        """Like `take_value`, for the value of a direct call."""
+        with outcome_lock:
+            if entry._watchers is not None or entry.sequence not in self.table:
+                return False
+            entry._head, entry._data, entry._stage, entry._state = head, data, PICKLED, FINISHED
+            self.credit.bytes_finished += entry._size
+            del self.table[entry.sequence]
+        return True
+
     def take_out(
         self, entry: Entry[Any], head: Any, data: Any, stage: int, state: str, ended: list[Ended]
     ) -> None:

@@ -431,6 +431,12 @@ def is_passed_on(future: Future[Any]) -> bool:
     return getattr(future, "_is_passed_on", False)
 
 
+def read_answer(future: object, seconds: float) -> None:
+    """If this is the future of an unanswered direct call, wait for it for at most this long."""
+    if type(future) is Future and future.sequence in future._owner.ledger.unanswered:
+        future._owner.wait_for(future, seconds)
+
+
 def set_limits(future: Future[Any], limits: outcomes.Limits | None) -> None:
     """Store the time limits of the task in its future, for error messages."""
     if limits is not None:

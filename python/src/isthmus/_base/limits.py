@@ -136,6 +136,10 @@ REST_SECONDS: Final = 0.1
 
 #: How often a waiting thread checks whether the thread that drives the link has stopped.
 FOLLOW_SECONDS: Final = 0.05
+#: `wait` reads the answers of direct calls itself for this long. Later, two more wake-ups hardly matter.
+WAIT_READS_SECONDS: Final = 1e-3
+#: Among more futures than there can be direct calls at once, it does not look for them.
+WAIT_READS_FUTURES_MAX: Final = 256
 
 #: Submitted tasks of one graph, counted from the oldest unfinished one. This is enough for thousands of
 #: slots, and it bounds the memory that a graph needs here and in the cluster.

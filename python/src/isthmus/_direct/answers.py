@@ -74,11 +74,12 @@ class Answers:
                 other.watch()
             return False
         line = self._unanswered.get(awaited.sequence)
-        if line is not None:
-            is_patient = timeout is None or timeout > limits.READ_SECONDS
-            self._read(line, awaited, limits.READ_SECONDS if is_patient else max(timeout or 0.0, 0.0))
-            if line.call is awaited:
-                line.watch()
+        if line is None:
+            return False
+        is_patient = timeout is None or timeout > limits.READ_SECONDS
+        self._read(line, awaited, limits.READ_SECONDS if is_patient else max(timeout or 0.0, 0.0))
+        if line.call is awaited:
+            line.watch()
         return awaited.done()
 
     def turns(self, future: Future[Any]) -> Iterator[None]:
@@ -168,13 +169,15 @@ class Answers:
 
         Returns whether the outbox has to be sent now.
         """
-        outbox, buffer, sequence = self._outbox, line.buffer, call.sequence
+        ledger, outbox, buffer, sequence = self._ledger, self._outbox, line.buffer, call.sequence
         if not buffer[0] and not line.receive(sequence):
             return False
         size = wire.RECORD_HEADER_BYTES + records.unpack_length(buffer)[0]
         answer = buffer[:size].tobytes()
         is_value = answer[0] == wire.FINISHED
-        is_urgent = not is_value or outbox.deferred_size + size >= FRAME_BYTES or self._is_needed(line, call)
+        # Nothing waits at the scheduler for a call that it has not heard of.
+        is_known = sequence <= ledger.sequence - outbox.deferred_tasks
+        is_urgent = not is_value or (is_known and self._is_needed(line, call))
         # No calls in these lines; see `interrupts`.
         if line.passed_on != sequence:
             line.passed_on = sequence
@@ -184,12 +187,18 @@ class Answers:
             else:
                 outbox.deferred += (answer,)
                 outbox.deferred_size += size
-        if outbox.size >= FRAME_BYTES:
+        if outbox.size + outbox.deferred_size >= FRAME_BYTES:
             outbox.close_frame()
+            is_urgent = True
         if line.watched == sequence:
             line.report(0)
         if is_value:
-            self._engine.link.receiver.absorb(records.AS_OUTCOME + answer[1:], 1, ())
+            value = answer[records.VALUE_AT :]
+            if (
+                records.unpack_form(buffer) != records.PLAIN_FORM
+                or not ledger.take_answer(call, answer[records.HEAD], value)
+            ):  # fmt: skip
+                self._engine.link.receiver.absorb(records.AS_OUTCOME + answer[1:], 1, ())
             line.callee.started = sequence
         if line.is_broken:
             self._connects_from = _monotonic() + limits.CONNECT_PAUSE_SECONDS

@@ -27,6 +27,13 @@ ASSIGN_BYTES: Final = _ASSIGN.size - wire.RECORD_HEADER_BYTES
 unpack_length: Final = Struct("<4xI").unpack_from
 #: Reads from a `finished` for how many microseconds the call ran.
 unpack_ran: Final = Struct("<36xI").unpack_from
+#: Reads from a `finished` its status and reason, parts, and length of the detail; then kind, codec, form and
+#: buffers of the first part.
+unpack_form: Final = Struct("<28xHxB16xI4xB7xBBH").unpack_from
+#: What it gives for a pickle without any output, and where head and value are in that case.
+PLAIN_FORM: Final = (0, 1, 0, wire.PART_VALUE, wire.PICKLE, wire.FORM_INLINE, 0)
+HEAD: Final = slice(wire.RECORD_HEADER_BYTES, wire.RECORD_HEADER_BYTES + wire.PLAIN_HEAD_BYTES)
+VALUE_AT: Final = wire.PLAIN_OUTCOME.size
 #: In place of the first byte of a `finished`, this makes a frame with an outcome like that of a scheduler.
 AS_OUTCOME: Final = bytes(wire.FRAME_HEADER_BYTES) + bytes([wire.OUTCOME])
 

@@ -1,0 +1,109 @@
+"""Direct calls while executors, workers and schedulers are lost."""
+
+from __future__ import annotations
+
+import os
+import signal
+
+import pytest
+from direct_support import WAIT, AsyncLog, Log, MovedLog, SavedLog, direct, hold, is_direct, stopped, warm
+from kit.cluster import eventually, temporary_cluster
+
+import isthmus
+
+
+@pytest.fixture(scope="module")
+def client():
+    with isthmus.Client(slots=1) as made:
+        yield made
+
+
+@pytest.fixture
+def servers():
+    with temporary_cluster() as made:
+        yield made
+        made.stop_everything(drain=False)
+
+
+@pytest.mark.parametrize(("kind", "concurrency"), [(Log, 1), (Log, 2), (AsyncLog, 2)])
+def test_a_call_that_crashes_is_blamed_and_not_repeated(client, kind, concurrency):
+    with client.actor(kind, concurrency=concurrency, restarts=1) as log:
+        assert isinstance(direct(log.do, os._exit, 1).exception(WAIT), isthmus.ExecutorCrashed)
+        assert direct(log.do, "add", 1).result(WAIT) == 1
+
+
+def test_the_waiting_call_of_another_client_survives_a_crash(client, tmp_path):
+    with client.actor(Log, restarts=1) as log, isthmus.Client(client.address) as other:
+        pid, same = log.do(os.getpid).result(WAIT), other.get_actor(log.actor_id)
+        warm(same.do)
+        running = direct(log.do, hold, tmp_path / "started")
+        eventually((tmp_path / "started").exists, "it runs")
+        waiting = same.do("add", 1)
+        assert is_direct(waiting)
+        os.kill(pid, signal.SIGKILL)
+        assert isinstance(running.exception(WAIT), isthmus.ExecutorCrashed)
+        assert (waiting.result(WAIT), log.do("all").result(WAIT)) == (1, [1])
+
+
+def test_a_checkpoint_has_what_was_answered(client):
+    with client.actor(SavedLog, restarts=1) as log:
+        pid = log.do(os.getpid).result(WAIT)
+        direct(log.do, "add", 1).result(WAIT)
+        repeatable = log.do.options(idempotent=True)
+        warm(repeatable)
+        with stopped(pid):
+            unread = repeatable("add", 2)
+            os.kill(pid, signal.SIGKILL)
+        assert (unread.result(WAIT), log.do("all").result(WAIT)) == (2, [1, 2])
+
+
+def test_stopped_executors(client):
+    with client.actor(Log) as patient, client.actor(Log) as timed:
+        pids = client.gather([patient.do(os.getpid), timed.do(os.getpid)], WAIT)
+        limited = timed.do.options(timeout=0.5, grace=0.1)
+        warm(patient.do)
+        warm(limited)
+        with stopped(pids[0]), stopped(pids[1]):
+            late, ended = patient.do("add", 1), limited()
+            assert is_direct(ended)
+            assert isinstance(ended.exception(WAIT), isthmus.TaskTimeout)
+        assert (late.result(WAIT), direct(patient.do, "all").result(WAIT)) == (1, [1])
+
+
+def test_a_drain_under_a_loop_of_calls_and_then_a_lost_worker(servers, tmp_path):
+    servers.scheduler("--worker-lease", "2")
+    first, client = servers.worker(name="first"), servers.client()
+    log = client.actor(MovedLog, restarts=1)
+    warm(log.do)
+    servers.worker(name="second")
+    pid, count = log.do(os.getpid).result(WAIT), 0
+    first.terminate()
+    while log.do(os.getpid).result(WAIT) == pid:
+        count += 1
+        assert log.do("add", count).result(WAIT) == count
+    assert direct(log.do).result(WAIT) == count
+    servers.worker(name="third")
+    running = direct(log.do, hold, tmp_path / "started")
+    servers.kill("second")
+    assert isinstance(running.exception(WAIT), isthmus.TaskLost)
+    assert direct(log.do, abs, -1).result(WAIT) == 1
+
+
+def test_a_call_of_a_lost_session_may_have_run(servers, tmp_path):
+    servers.scheduler()
+    servers.worker()
+    log = servers.client(reconnect_timeout=0.2).actor(Log)
+    line = warm(log.do)
+    running = direct(log.do, hold, tmp_path / "started")
+    servers.kill("scheduler")
+    assert running.exception(WAIT).may_have_run
+    eventually(lambda: line._socket.fileno() < 0, "the line is closed")
+
+
+def test_the_calls_of_a_durable_session_are_not_direct(servers, tmp_path):
+    servers.scheduler("--state", str(tmp_path / "state"))
+    servers.worker()
+    client = servers.client()
+    with client.actor(Log) as log:
+        assert [log.do("add", 0).result(WAIT) for _ in range(10)] == list(range(1, 11))
+    assert not client._engine.ledger.direct.last_call
