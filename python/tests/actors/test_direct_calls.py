@@ -150,6 +150,22 @@ def test_threads(logs):
         assert list(pool.map(work, [*logs.values()] * 2)) == [list(range(150))] * 6
 
 
+def test_coroutines(logs, tmp_path):
+    async def work(log):
+        return [await log.do(abs, -number) for number in range(50)]
+
+    async def main():
+        assert await asyncio.gather(*map(work, [*logs.values()] * 2)) == [list(range(50))] * 6
+        future = direct(logs["async"].do, hold, tmp_path / "started")
+        waiting = asyncio.ensure_future(future)
+        await asyncio.sleep(0)
+        waiting.cancel()
+        await asyncio.wait([waiting])
+        assert future.cancelled()
+
+    asyncio.run(main())
+
+
 def test_values(client, log, call):
     future = call(log.do, abs, -3)
     assert client.submit(pow, future, 2).result(WAIT) == 9

@@ -95,19 +95,17 @@ class Answers:
 
     def _read(self, line: Line, future: Future[Any], seconds: float) -> None:
         """Wait for the answer and take it, unless another thread is to do that."""
-        # No calls from here to the `try`; see `interrupts`.
-        if line.call is not future or line.has_reader or line.watched == future.sequence:
-            return
-        line.has_reader = True
-        try:
-            if not line.poll(seconds * 1000):
-                return
-            with self._ledger.link_lock, self._outbox.lock:
-                is_urgent = line.call is future and self._take(line, future)
-        finally:
-            line.has_reader = False
-        if is_urgent:
-            self._engine.push()
+        if line.call is future and not line.has_reader and line.watched != future.sequence:
+            line.has_reader = True
+            try:
+                if not line.poll(seconds * 1000):
+                    return
+                with self._ledger.link_lock, self._outbox.lock:
+                    is_urgent = line.call is future and self._take(line, future)
+            finally:
+                line.has_reader = False
+            if is_urgent:
+                self._engine.push()
 
     def watch_needed(self) -> None:
         """See `DirectAnswers`."""
@@ -120,6 +118,12 @@ class Answers:
         """Whether a later call, a dependent task or a cancellation waits for the answer at the scheduler."""
         sequence = call.sequence
         return line.callee.last != sequence or sequence not in self._ledger.table or is_passed_on(call)
+
+    def report_at(self, due: float) -> None:
+        """Begin the reports. Whoever drives the link may be in a longer sleep."""
+        self.due = due
+        self._engine.lead.drained(1)
+        self._engine.wake()
 
     def tend(self) -> None:
         """See `DirectAnswers`."""
@@ -160,9 +164,10 @@ class Answers:
                 line.break_off(sequence, may_have_begun=True)
             self._take(line, line.call)
         self._outbox.close_frame()
-        # No calls in these lines; see `interrupts`.
-        is_idle = not self._unanswered and self._last_reported == self.last_call
-        self.due, self._last_reported = math.inf if is_idle else now + limits.REPORT_SECONDS, self.last_call
+        self.due = now + limits.REPORT_SECONDS
+        if not self._unanswered and self._last_reported == self.last_call:
+            self.due = math.inf
+        self._last_reported = self.last_call
 
     def _take(self, line: Line, call: Future[Any]) -> bool:
         """Process the answer if it has come, also again after an interrupt. The caller holds both locks.
@@ -178,15 +183,15 @@ class Answers:
         # Nothing waits at the scheduler for a call that it has not heard of.
         is_known = sequence <= ledger.sequence - outbox.deferred_tasks
         is_urgent = not is_value or (is_known and self._is_needed(line, call))
-        # No calls in these lines; see `interrupts`.
-        if line.passed_on != sequence:
+        # No calls or jumps in either branch; see `interrupts`.
+        if line.passed_on != sequence and not is_urgent and not outbox.records:
             line.passed_on = sequence
-            if is_urgent or outbox.records:
-                outbox.records += (answer,)
-                outbox.size += size
-            else:
-                outbox.deferred += (answer,)
-                outbox.deferred_size += size
+            outbox.deferred += (answer,)
+            outbox.deferred_size += size
+        elif line.passed_on != sequence:
+            line.passed_on = sequence
+            outbox.records += (answer,)
+            outbox.size += size
         if outbox.size + outbox.deferred_size >= FRAME_BYTES:
             outbox.close_frame()
             is_urgent = True

@@ -52,6 +52,7 @@ class ActorCalls:
         size = count + _HEAD + 8 * len(links) if links else count + _HEAD
         future: Future[Any] | None = None
         line: Line | None = None
+        sends = False
         try:
             if (
                 ledger.sequence >= credit.granted_tasks
@@ -83,6 +84,9 @@ class ActorCalls:
                             flags = records.ASKS if line is None else records.IS_DIRECT
                     if line is not None:
                         now, rest = _monotonic(), line.rests.get(shape)
+                        if outbox.records or outbox.deferred_size >= FRAME_BYTES:
+                            outbox.close_frame()
+                            sends = True
                     elif callee.last in ledger.unanswered:
                         _hurry(callee)
                     if parent is not None:
@@ -98,32 +102,26 @@ class ActorCalls:
                             0, 0, codec, wire.FORM_INLINE, 0, count,
                         ) + data  # fmt: skip
                     length = len(record)
-                    # A signal handler may have submitted a task in the meantime. No calls in the rest of the
-                    # loop; see `interrupts`.
-                    if ledger.sequence >= sequence:
-                        continue
-                    future.sequence = ledger.sequence = callee.last = sequence
-                    table[sequence], callee.shape = future, shape
-                    credit.bytes_submitted += size
-                    if line is not None:
-                        answers = self.answers
-                        line.call, line.sent_at, ledger.unanswered[sequence] = future, now, line
-                        answers.last_call, wakes = sequence, answers.due == math.inf
-                        if wakes:
-                            answers.due = now + limits.REPORT_SECONDS
-                    is_first = not outbox.tasks
-                    if line is None or outbox.records or outbox.deferred_size >= FRAME_BYTES:
+                    # A signal handler may have submitted a task in the meantime. No calls or jumps until the
+                    # task is in all tables; see `interrupts`.
+                    if line is None and ledger.sequence < sequence:
+                        future.sequence = ledger.sequence = callee.last = sequence
+                        table[sequence], callee.shape, is_first = future, shape, not outbox.tasks
+                        credit.bytes_submitted += size
                         outbox.records += (record,)
                         outbox.size += length
                         outbox.tasks += 1
                         outbox.task_bytes += size
-                        sends = is_first or outbox.size >= FRAME_BYTES
-                    else:
+                        sends = sends or is_first or outbox.size >= FRAME_BYTES
+                    elif line is not None and not outbox.records and ledger.sequence < sequence:
+                        future.sequence = ledger.sequence = callee.last = self.answers.last_call = sequence
+                        table[sequence], callee.shape = future, shape
+                        credit.bytes_submitted += size
+                        line.call, line.sent_at, ledger.unanswered[sequence] = future, now, line
                         outbox.deferred += (record,)
                         outbox.deferred_size += length
                         outbox.deferred_tasks += 1
                         outbox.deferred_task_bytes += size
-                        sends = False
                 if line is not None:
                     head = records.pack_assign(
                         wire.ASSIGN, records.ASSIGN_BYTES + count, ledger.session, sequence, rest, codec,
@@ -132,15 +130,17 @@ class ActorCalls:
                     if not line.send(head + data):
                         line.break_off(sequence, may_have_begun=False)
                         line.watch()
-                    if wakes:
-                        engine.lead.drained(1)
-                        engine.wake()
-            if sends:
+                    if self.answers.due == math.inf:
+                        self.answers.report_at(now + limits.REPORT_SECONDS)
+            if sends and line is None:
                 engine.send_gathered(is_first)
+            elif sends:
+                engine.push()
         except BaseException as error:
             if line is not None and line.call is future:
                 # It may not have been sent, so the next report must not wait for an answer.
                 line.sent_at = -math.inf
+                self.answers.report_at(0.0)
             engine.cancelling.submit_interrupted(future, error)
             raise
         return future
