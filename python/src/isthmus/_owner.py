@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Protocol
 
+from .errors import ClusterError
 from .options import TaskOptions
 
 if TYPE_CHECKING:
     from ._engine.engine import Engine
+    from ._link.option_sets import OptionSet
     from ._submitter import Submitter
+    from .future import Future
 
 
 class Connected(Protocol):
@@ -29,6 +32,8 @@ class AnyView(Owner, Protocol):
     """See `View`."""
 
     _task_options: TaskOptions
+    _option_set: OptionSet
+    _is_plain: bool
 
     @property
     def client(self) -> Any: ...
@@ -42,6 +47,19 @@ def session_of(owner: Owner) -> Submitter:
 def engine_of(owner: Owner) -> Engine:
     """The engine of that session."""
     return owner._connection.session().engine
+
+
+def submit_own(view: Any, function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Future[Any]:
+    """Like `view.submit` for a function of this package, without the cost of unpacking the arguments."""
+    submitter: Submitter = view._connection.submitter
+    if view._is_plain:
+        try:
+            return submitter.submit(function, args, kwargs, view._option_set)
+        except ClusterError:
+            if not submitter.engine.needs_successor:
+                raise
+    future: Future[Any] = view.submit(function, *args, **kwargs)
+    return future
 
 
 def client_and_options(view: AnyView) -> tuple[Any, TaskOptions]:

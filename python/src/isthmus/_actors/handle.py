@@ -12,6 +12,7 @@ from isthmus_bridge import actors
 from .._base.durations import Duration
 from .._base.results import AsyncResults
 from .._base.threaded import ThreadedCall, leave_block
+from .._owner import submit_own
 from ..future import Future
 from .about import read_about
 from .mapping import Spreader
@@ -39,9 +40,8 @@ class ActorMethod:
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Call the method, after the earlier calls of this client. Arguments are as for `Client.submit`."""
-        target = self._target
-        future: Future[Any] = target.view(self._method).submit(target.function, self._method, *args, **kwargs)
-        return future
+        target, method = self._target, self._method
+        return submit_own(target.view(method), target.function, (method, *args), kwargs)
 
     def options(self, **options: Unpack[Options]) -> ActorMethod:
         """The same method with options for its calls; see `Actor.options`."""

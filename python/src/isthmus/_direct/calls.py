@@ -77,7 +77,9 @@ class ActorCalls:
                     except KeyError:
                         chosen, callee = outbox.define_options(options), self._callee(options.callee)
                     flags, line, shape = 0, None, callee.shape
-                    if callee.last not in table and not links and outbox.allows_direct and EPOLL:
+                    if callee.last in table:
+                        callee.queued = sequence
+                    elif callee.last != callee.queued and not links and outbox.allows_direct and EPOLL:
                         shape = number, chosen, outbox.shares_authkey
                         if number and not options.is_stream:
                             line = self._line(callee, shape)

@@ -20,13 +20,16 @@ Shape = tuple[int, int, bool]
 class Callee:
     """What a client knows about its calls of one actor. The next may be direct if `started` equals `last`."""
 
-    __slots__ = ("last", "line", "offer", "shape", "started")
+    __slots__ = ("last", "line", "offer", "queued", "shape", "started")
 
     def __init__(self) -> None:
         #: The sequence number of the last call; -1 if no offer can follow it.
         self.last = -1
         #: All calls up to this one have started.
         self.started = 0
+        #: The last call that was made before the previous one had ended. The next does not ask for an offer,
+        #: because it probably begins another series.
+        self.queued = 0
         #: That of the last call that an offer can follow.
         self.shape: Shape = (0, 0, False)
         #: It waits for the next call, so that a single call opens no connection.
