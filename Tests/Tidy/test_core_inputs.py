@@ -28,8 +28,8 @@ CORES = {
 #: Inputs whose caller needs an answer at once. An overloaded name is listed once for each method.
 WITH_RESULT = {
     "Scheduler": "openSession openWorker submit put admitPut refuse awaitUpload finish finishInside adopt "
-    "retireRefinements withdraw takeArrivalsAtGates noteLack move handOver letWorkerGather",
-    "WorkerStateMachine": "addFunction admit finish",
+    "retireRefinements withdraw takeArrivalsAtGates noteLack move handOver letWorkerGather finishDirect",
+    "WorkerStateMachine": "addFunction admit admit finish",
 }
 #: Inputs that contain an array, and the copy of an outcome, which is larger than an event may be.
 WITHOUT_RESULT = {"Scheduler": "refine expect replay finish"}

@@ -41,7 +41,6 @@ package struct SchedulerLoop: ~Copyable {
     private let shutdown: Shutdown
     private let telemetry: Telemetry
     private let desk: ControlDesk
-    private let direct: DirectCalls
 
     init(
         configuration: SchedulerConfiguration, acceptor: Acceptor, mailbox: Mailbox<ControlRequest>,
@@ -69,10 +68,9 @@ package struct SchedulerLoop: ~Copyable {
         let values = ClientValues(tables, objects, payloads, lineages, tickets, chunks, outcomes)
         let assigner = AssignWriter(tables, objects, telemetry, outbox, definitions, payloads, lineages)
         let staging = Staging(tables, objects, placements, definitions, assigner)
-        direct = DirectCalls(tables, leadership, outbox, assigner)
         let ends = AttemptEnds(
             tables, leadership, requirements, objects, history, telemetry, placements, payloads, lineages,
-            results, staging, direct.offers)
+            results, staging, DirectCalls(tables, leadership, outbox, assigner))
         traffic = StoreTraffic(
             tables, state, objects, telemetry, readers, chunks, outcomes, values, staging, ends)
         let shortages = Shortages(tables, requirements, backends, placements)
@@ -96,12 +94,12 @@ package struct SchedulerLoop: ~Copyable {
         let batchRequests = BatchRequests(tables, state, results, departures)
         let clientRecords = ClientRecords(
             tables, leadership, objects, outbox, placements, definitions, actors, payloads, results, readers,
-            chunks, outcomes, values, ends, shortages, hosting, batchRequests, suspensions, direct)
+            chunks, outcomes, values, ends, shortages, hosting, batchRequests, suspensions)
         let workerRecords = WorkerRecords(
-            tables, history, telemetry, outbox, ends, traffic, hosting, batches, returning, watch, direct)
+            tables, history, telemetry, outbox, ends, traffic, hosting, batches, returning, watch)
         input = PeerInput(
             tables, acceptor, telemetry, outcomes, departures, batches, returning, watch, joining,
-            clientRecords, workerRecords)
+            clientRecords, workerRecords, ends.direct)
         jobs = JobSessions(tables, state, hosting, departures, clientRecords)
         let restorer = Restorer(
             tables, state, leadership, requirements, backends, objects, placements, definitions, payloads,
@@ -191,7 +189,7 @@ package struct SchedulerLoop: ~Copyable {
         tendObjects()
         guard !isRetired else { return }
         recovery.endTurn()
-        if tables.hasDirectOffers { direct.endTurn() }
+        if tables.hasDirectOffers { input.direct.endTurn() }
         outbox.sendLists()
         shutdown.proceedWithStop()
         acceptor.flush(now: now)
@@ -222,7 +220,7 @@ package struct SchedulerLoop: ~Copyable {
         guard isLeader else { return wakeUp }
         if tables.hasNews { return .origin }
         wakeUp = min(wakeUp, tables.core.wakeUp ?? .distantFuture, telemetry.reportDue)
-        wakeUp = min(wakeUp, outbox.acceptDue, recovery.absenceDue, direct.offers.reviewDue)
+        wakeUp = min(wakeUp, outbox.acceptDue, recovery.absenceDue, input.direct.offers.reviewDue)
         if hosting.isInUse { wakeUp = min(wakeUp, hosting.servicesDue) }
         if results.isInUse { wakeUp = min(wakeUp, results.batchesDue) }
         return objects.isInUse ? min(wakeUp, traffic.objectsDue) : wakeUp

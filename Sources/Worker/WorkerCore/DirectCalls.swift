@@ -13,6 +13,8 @@ extension WorkerStateMachine {
         var host = self[hostOf: row]
         let index = attempts.insert(order)
         attempts[index].phase = .guest(.sent)
+        // The scheduler takes the report of its start for proof, so that waits for the announcement.
+        (attempts[index].reportedStarted, attempts[index].startState) = (true, .asked(again: false))
         attempts[index].hostPlace = attempts[row].hostPlace
         attempts.append(index, to: &host.sent)
         self[hostOf: row] = host
@@ -26,6 +28,7 @@ extension WorkerStateMachine {
             return
         }
         attempts[index].startState = .confirmed
+        actions.append(.reportStarted(handle))
         unlink(guest: index)
         var host = self[hostOf: index]
         if host.running.count == host.order.concurrency {

@@ -44,7 +44,9 @@ extension WorkerStateMachine {
 
     /// The guests that count as running.
     package func runningGuests() -> [AttemptID] {
-        hosts.compactMap { $0 }.flatMap { rows($0.running) }.map { attempts[$0].id }
+        hosts.compactMap { $0 }.flatMap { rows($0.running) }.compactMap {
+            if case .asked = attempts[$0].startState { nil } else { attempts[$0].id }
+        }
     }
 
     /// Whether the executor has a host without any guests.

@@ -36,7 +36,9 @@ extension WorkerLoop {
         case .reportReturned(let handle):
             link.giveBack(values[handle].id)
             release(handle)
-        case .reportStarted(let handle): link.reportStarted(CollectionOfOne(values[handle].id))
+        case .reportStarted(let handle):
+            // A direct call may have ended in the turn of its announcement.
+            if let id = core.id(of: handle) { link.reportStarted(CollectionOfOne(id)) }
         case .conclude(let handle, let status, let reason, let executor):
             conclude(handle, status, reason, executor)
             release(handle)

@@ -36,7 +36,8 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .backend(.preferred): self = .backendPreferred
         case .attemptsUnknown: self = .attemptsUnknown
         case .taskMayHaveRun, .suspendRequested, .suspensionAbandoned: return nil
-        case .value, .upload, .taskAttached, .sessionKnown, .executorsOutdated, .pause, .gate: return nil
+        case .value, .upload, .taskAttached, .sessionKnown, .executorsOutdated, .pause, .gate, .direct:
+            return nil
         }
     }
 }
@@ -51,7 +52,7 @@ enum WorkerEventName: UInt8, CaseIterable {
     /// Nil for what these workers do not do: return with their attempts, host guests, or get new code.
     init?(_ event: WorkerCore.Event) {
         switch event {
-        case .attemptDisowned, .hostBegan, .executorOutdated: return nil
+        case .attemptDisowned, .hostBegan, .executorOutdated, .directCallBegan, .inquiryAnswered: return nil
         case .workerStarted: self = .workerStarted
         case .functionRemoved: self = .functionRemoved
         case .retractRequested: self = .retractRequested

@@ -13,6 +13,11 @@ final class SharedTask {
     let isIdempotent: Bool
     var dependency: UInt64?
     var isCancelled = false
+    /// Whether it was cancelled even if it runs.
+    var isStopped = false
+    unowned let caller: DirectCaller?
+    var (isDirect, hasDirectValue) = (false, false)
+    var offer: DirectCaller.Offer?
     /// Whether its session is closed.
     var isDropped = false
     private(set) var status: OutcomeStatus?
@@ -22,19 +27,19 @@ final class SharedTask {
     // For an actor:
     /// The attempts whose processes live.
     var processes: Set<UInt32> = []
-    private var answeredBy: UInt32 = 0
+    private(set) var answeredBy: UInt32 = 0
     /// By attempt and caller, the last call that has started. Under attempt 0, the last that has answered.
     private var lastCalls: [AttemptID: UInt64] = [:]
 
     private unowned let world: SharingWorld
 
-    init(_ id: TaskID, _ sharing: Sharing, world: SharingWorld) {
-        (self.id, self.sharing, self.world) = (id, sharing, world)
+    init(_ id: TaskID, _ sharing: Sharing, world: SharingWorld, caller: DirectCaller? = nil) {
+        (self.id, self.sharing, self.world, self.caller) = (id, sharing, world, caller)
         let number = world.random.below(200)
         behaviour =
             number < 10 ? .raises : number < 16 ? .ignoresStops : number < 17 ? .killsExecutor : .returns
-        runTime = world.upTo(
-            world.random.element(of: [.microseconds(50), .microseconds(50), .milliseconds(20), .seconds(3)]))
+        let short = [Interval](repeating: .microseconds(50), count: caller == nil ? 2 : 12)
+        runTime = world.upTo(world.random.element(of: short + [.milliseconds(20), .seconds(3)]))
         switch sharing {
         case .actor(_, let restarts, _, _): (isIdempotent, timeout) = (restarts > 0, nil)
         case .call:
@@ -54,7 +59,7 @@ final class SharedTask {
 
     var options: TaskOptions {
         var options = TaskOptions(idempotent: isIdempotent)
-        options.sharing = sharing
+        (options.sharing, options.isDirect) = (sharing, isDirect)
         return options
     }
 
@@ -64,6 +69,7 @@ final class SharedTask {
         hostOfAttempt[attempt] = host
         world.note("\(id) starts attempt \(attempt) in \(host.map { "\($0)" } ?? "a slot")")
         world.expect(isIdempotent || starts == 1, "what is not idempotent starts twice", id)
+        world.expect(!hasDirectValue, "a call starts again whose caller has its value", id)
         if isActor {
             if starts > 1 { world.count(.actorRestarted) }
             if !processes.isEmpty { world.count(.twoProcessesOfOneActor) }
@@ -85,10 +91,14 @@ final class SharedTask {
         world.note("\(id) ends as \(status), \(reason)")
         world.expect(self.status == nil, "a task ends twice", id)
         self.status = status
+        world.expect(status == .value || !hasDirectValue, "a call fails whose caller has its value", id)
+        caller?.deliver(self)
         switch (status, reason) {
         case (.value, _): answers(attempt)
         case (.cancelled, .clientRequest):
             world.expect(isCancelled, "a task ends as cancelled that nobody has cancelled", id)
+            world.expect(
+                caller == nil || isStopped || starts == 0, "a call has run and counts as not begun", id)
             world.count(isActor ? .actorKilled : .guestCancelled)
         case (.timedOut, _):
             // The time counts until the worker hears of the end, which takes a moment.
@@ -107,8 +117,9 @@ final class SharedTask {
     private func answers(_ attempt: UInt32?) {
         guard let actor, let host = attempt.flatMap({ hostOfAttempt[$0] }) else { return }
         world.count(.callAnswered)
-        world.expect(host.number >= actor.answeredBy, "an actor answers from two places", id)
-        actor.answeredBy = host.number
+        // The scheduler hears of a direct call late. The permit keeps it from starting in an earlier attempt.
+        world.expect(isDirect || host.number >= actor.answeredBy, "an actor answers from two places", id)
+        actor.answeredBy = max(actor.answeredBy, host.number)
         guard case .actor(1, _, _, _) = actor.sharing else { return }
         let key = AttemptID(task: TaskID(session: id.session, sequence: 0), number: 0)
         world.expect(

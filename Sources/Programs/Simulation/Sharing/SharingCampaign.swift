@@ -3,6 +3,8 @@ enum SharingSituation: UInt8, CaseIterable, BitwiseCopyable {
     case callAnswered, callWaitedForValue, callOfEndedActor, constructorFailed, actorKilled, seatsFull
     case guestCancelled, guestTimedOut, guestReturned, stubbornGuestKilled, poisonBlamed
     case sessionClosed
+    case directCallAnswered, directCallReturned, directCallAnnounced, directCallCrashed, directCallTooLate
+    case reportBeforeAnswer, inquiryAnswered
     // From here on, they need faults.
     case actorRestarted, actorMoved, callLost, guestAdopted, hostOutlasted, twoProcessesOfOneActor
 }

@@ -1,3 +1,4 @@
+import SchedulerCore
 import TaskModel
 import WorkerCore
 
@@ -8,6 +9,11 @@ final class SharingExecutor {
     private var current: AttemptOrder?
     private var guests: [AttemptID] = []
     private var (isHosting, isEnding, isAlive) = (false, false, true)
+    /// The attempt for which the scheduler's permit is open.
+    var permit: AttemptID?
+    private var unannounced: (task: SharedTask, host: AttemptID, since: Instant)?
+    /// Calls that were not read before their inquiry, which has closed their connection.
+    private var inquired: Set<TaskID> = []
     private let index: ExecutorIndex
     private let inbound: OrderedLine
     private let outbound: OrderedLine
@@ -34,6 +40,9 @@ final class SharingExecutor {
 
     /// What it has written is read before its death is known.
     func crash() {
+        if isAlive, unannounced != nil { world.count(.directCallCrashed) }
+        // The worker finds it in the journal.
+        announce()
         tell { [index] in $0.absorb(.executorDied(index)) }
         end()
     }
@@ -47,7 +56,7 @@ final class SharingExecutor {
     func stop(_ attempt: AttemptID) {
         receive { executor in
             if executor.unqueue(attempt) { return executor.report(attempt, .cancelled) }
-            if executor.isHosting, executor.current?.id == attempt { return executor.isEnding = true }
+            if executor.isHosting, executor.current?.id == attempt { return executor.endHosting(attempt) }
             if executor.world.tasks[attempt.task]?.behaviour != .ignoresStops {
                 return executor.finish(attempt, .cancelled)
             }
@@ -58,6 +67,7 @@ final class SharingExecutor {
     private func receive(_ handle: @escaping (SharingExecutor) -> Void) {
         guard isAlive else { return }
         inbound.send { [self] in
+            announce()
             handle(self)
             proceed()
         }
@@ -76,6 +86,58 @@ final class SharingExecutor {
     private func report(_ attempt: AttemptID, _ status: OutcomeStatus) {
         let ran = world.tasks[attempt.task]?.runTime ?? .zero
         tell { [index] in $0.finished(attempt, status, ran: ran, by: index) }
+    }
+
+    private func endHosting(_ host: AttemptID) {
+        isEnding = true
+        guard let actor = world.tasks[host.task], !actor.isCancelled, !actor.isOver else { return }
+        let stopped = guests.compactMap { world.tasks[$0.task] }.first { $0.isDirect && !$0.isOver }
+        world.expect(stopped == nil, "an actor moves in the middle of a direct call", stopped?.id)
+    }
+
+    // MARK: Direct calls
+
+    func hosts(_ attempt: AttemptID) -> Bool { isAlive && isHosting && current?.id == attempt }
+
+    /// Whether it has closed its end of a revoked permit.
+    var isQuiet: Bool { !isAlive || guests.isEmpty && queue.isEmpty }
+
+    func take(direct task: SharedTask, of host: AttemptID) {
+        guard isAlive else {
+            // The client may have sent it before the process died.
+            task.caller?.write(world.random.happens(500) ? .notBegun : .mayHaveBegun, to: task)
+            return
+        }
+        guard hosts(host), permit == host, !isEnding, unannounced == nil, queue.isEmpty,
+            guests.count < current?.hosting?.concurrency ?? 0, !inquired.contains(task.id)
+        else {
+            world.count(permit == host ? .directCallReturned : .directCallTooLate)
+            task.caller?.write(.notBegun, to: task)
+            return
+        }
+        world.expect(
+            host.number >= task.actor?.answeredBy ?? 0, "a direct call starts in an earlier attempt", task.id)
+        unannounced = (task, host, world.now)
+        queue.append(worker.order(AttemptID(task: task.id, number: 1), .guest(of: host)))
+        proceed()
+        world.plan(after: .milliseconds(5)) { [self] in hurry(task.id) }
+    }
+
+    func hurry(_ task: TaskID) { if unannounced?.task.id == task { announce() } }
+
+    func inquire(_ attempt: AttemptID) {
+        receive { executor in
+            executor.world.count(.inquiryAnswered)
+            executor.inquired.insert(attempt.task)
+            executor.tell { $0.told(about: attempt) { .inquiryAnswered($0) } }
+        }
+    }
+
+    private func announce() {
+        guard let (task, host, since) = unannounced.take() else { return }
+        world.count(.directCallAnnounced)
+        tell { $0.announced(AttemptID(task: task.id, number: 1), of: host, since: since) }
+        task.caller?.write(.mayHaveBegun, to: task)
     }
 
     // MARK: Running
@@ -132,6 +194,10 @@ final class SharingExecutor {
             (current, isHosting) = (nil, false)
         } else {
             return
+        }
+        if let task = unannounced?.task, task.id == attempt.task {
+            if status == .value, task.caller?.write(.value, to: task) == true { return unannounced = nil }
+            announce()
         }
         report(attempt, status)
     }

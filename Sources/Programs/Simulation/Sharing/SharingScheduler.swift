@@ -7,6 +7,13 @@ enum SharingReport {
     case returned(AttemptID)
     case finished(AttemptID, OutcomeStatus, OutcomeReason, ran: Interval)
     case goodbye
+
+    var attempt: AttemptID? {
+        switch self {
+        case .started(let attempt), .returned(let attempt), .finished(let attempt, _, _, _): attempt
+        case .goodbye: nil
+        }
+    }
 }
 
 /// The server around the scheduler's core in the world of shared executors.
@@ -17,6 +24,9 @@ final class SharingScheduler {
     private var turnAt = Instant.distantFuture
     /// Workers that a new leader has not heard from.
     private var awaited = 0
+    private var permits: [DirectCaller.Offer] = []
+    /// The reports about direct calls that have come before the client's answer.
+    private var early: [TaskID: [SharingReport]] = [:]
     private unowned let world: SharingWorld
 
     private static var settings: SchedulerSettings {
@@ -56,7 +66,7 @@ final class SharingScheduler {
     func cancel(_ task: SharedTask, alsoRunning: Bool) {
         guard let handle = core.task(task.id) else { return }
         world.note("\(task.id) is cancelled")
-        task.isCancelled = true
+        (task.isCancelled, task.isStopped) = (true, task.isStopped || alsoRunning)
         absorb(.cancelRequested(handle, alsoRunning ? .evenIfRunning : .unlessBegun))
     }
 
@@ -82,8 +92,19 @@ final class SharingScheduler {
 
     func take(_ report: SharingReport, from worker: SharingWorker) {
         guard let handle = worker.handle else { return }
+        guard let attempt = report.attempt else { return remove(worker, .closed) }
+        if let session = core.session(attempt.task.session),
+            core.mayBeDirect(attempt.task.sequence, of: session)
+        {
+            world.count(.reportBeforeAnswer)
+            return early[attempt.task, default: []].append(report)
+        }
+        take(report, by: handle)
+    }
+
+    private func take(_ report: SharingReport, by handle: WorkerHandle) {
         switch report {
-        case .goodbye: remove(worker, .closed)
+        case .goodbye: break
         case .started(let attempt):
             if let task = core.task(attempt.task) {
                 absorb(.attemptStarted(task, attempt: attempt.number, by: handle))
@@ -98,8 +119,12 @@ final class SharingScheduler {
                 task: task, attempt: attempt.number, worker: handle, status: status, reason: reason,
                 codec: .pickle,
                 ranMicroseconds: ran.wireMicroseconds)
-            let verdict = core.finish(report, now: world.now, into: &actions)
+            let verdict =
+                core.awaitsDirectAnswer(task)
+                ? core.finishDirect(report, now: world.now, into: &actions)
+                : core.finish(report, now: world.now, into: &actions)
             if verdict == .committed {
+                if status == .value, ran < .milliseconds(5) { offer(after: task, on: handle) }
                 world.tasks[attempt.task]?.ends(status, reason, attempt: attempt.number)
             }
             if verdict == .dropped, status == .cancelled, world.tasks[attempt.task]?.isActor == true {
@@ -109,11 +134,67 @@ final class SharingScheduler {
         }
     }
 
+    // MARK: Direct calls
+
+    func take(_ answer: DirectCaller.Answer, to task: SharedTask, sentBy offer: DirectCaller.Offer) {
+        guard let handle = core.task(task.id) else { return }
+        let (attempt, reports) = (
+            AttemptID(task: task.id, number: 1), early.removeValue(forKey: task.id) ?? []
+        )
+        switch answer {
+        case .value: take(.finished(attempt, .value, .none, ran: task.runTime), by: offer.worker)
+        case .notBegun: absorb(.direct(.returned(handle)))
+        case .mayHaveBegun:
+            let worker = world.workers.first { $0.handle == offer.worker }
+            if worker == nil { for report in reports { take(report, by: offer.worker) } }
+            if reports.allSatisfy({ if case .started = $0 { true } else { false } }) {
+                worker?.send(.inquire(attempt, host: offer.host))
+            }
+            absorb(.direct(.handedOver(handle, to: worker?.handle, hostAttempt: offer.host.number)))
+            if worker != nil { for report in reports { take(report, by: offer.worker) } }
+        }
+    }
+
+    private func offer(after task: TaskHandle, on worker: WorkerHandle) {
+        guard let call = world.tasks[core.id(of: task)], call.caller != nil,
+            case .guest(let attempt) = core.sharingOrder(of: task), let host = core.task(attempt.task),
+            core.takesCalls(host: host, attempt: attempt.number),
+            let executor = world.workers.first(where: { $0.handle == worker })?.executor(of: attempt)
+        else { return }
+        let offer = DirectCaller.Offer(executor: executor, host: attempt, worker: worker)
+        call.offer = offer
+        guard executor.permit != attempt else { return }
+        executor.permit = attempt
+        permits.append(offer)
+        let opened = DirectEvent.permit(host: host, attempt: attempt.number, isOpen: true)
+        core.absorb(.direct(opened), now: world.now, into: &actions)
+    }
+
+    private func reviewPermits() {
+        for permit in exchange(&permits, with: []) {
+            let (host, attempt) = (core.task(permit.host.task), permit.host.number)
+            if let host, core.takesCalls(host: host, attempt: attempt) {
+                permits.append(permit)
+                continue
+            }
+            if permit.executor.permit == permit.host { permit.executor.permit = nil }
+            guard let host, core.isHeld(host: host, attempt: attempt) else { continue }
+            if permit.executor.isQuiet {
+                absorb(.direct(.permit(host: host, attempt: attempt, isOpen: false)))
+            } else {
+                permits.append(permit)
+                settle(turnAt: world.now + .milliseconds(50))
+            }
+        }
+    }
+
     // MARK: Failover
 
     func failOver() {
         guard awaited == 0 else { return }
         world.note("another scheduler takes over")
+        for caller in world.callers { caller.close() }
+        for permit in exchange(&permits, with: []) { permit.executor.permit = nil }
         core = Scheduler(Self.settings)
         for fact in facts { core.replay(fact, into: &actions) }
         actions = []
@@ -190,6 +271,7 @@ final class SharingScheduler {
         turnAt = .distantFuture
         core.decide(now: world.now, into: &actions)
         settle(turnAt: .distantFuture)
+        reviewPermits()
         if let violation = core.checkInvariants() {
             world.expect(false, "the scheduler core's invariants: \(violation)")
         }

@@ -5,6 +5,7 @@ import WorkerCore
 /// What the scheduler tells a worker.
 enum SharingCommand {
     case assign(AttemptID, SharingOrder)
+    case inquire(AttemptID, host: AttemptID)
     case retract(AttemptID)
     case stop(AttemptID)
     case freeSlot(AttemptID)
@@ -79,6 +80,7 @@ final class SharingWorker {
         world.note("worker with \(slots) slots is told: \(command)")
         switch command {
         case .assign(let attempt, let sharing): admit(attempt, sharing)
+        case .inquire(let attempt, let host): inquire(attempt, of: host)
         case .retract(let attempt): ask(attempt) { .retractRequested($0) }
         case .stop(let attempt): ask(attempt) { .cancelRequested($0) }
         case .freeSlot(let attempt): ask(attempt) { .attemptBlocked($0) }
@@ -96,7 +98,7 @@ final class SharingWorker {
         }
     }
 
-    private func admit(_ attempt: AttemptID, _ sharing: SharingOrder) {
+    func order(_ attempt: AttemptID, _ sharing: SharingOrder) -> AttemptOrder {
         var order = AttemptOrder(
             id: attempt, function: function, kind: .python, timeout: world.tasks[attempt.task]?.timeout,
             grace: .seconds(1))
@@ -106,6 +108,11 @@ final class SharingWorker {
         case .actorHost(let concurrency): order.hosting = HostOrder(concurrency: concurrency, isActor: true)
         case .guest(let host): order.host = host
         }
+        return order
+    }
+
+    private func admit(_ attempt: AttemptID, _ sharing: SharingOrder) {
+        let order = order(attempt, sharing)
         sessions.insert(attempt.task.session)
         guard let handle = core.admit(order) else { return report(.returned(attempt)) }
         orders[handle.index] = order
@@ -133,6 +140,32 @@ final class SharingWorker {
         for attempt in core.snapshot().running.map(\.attempt) + core.runningGuests() {
             report(.started(attempt))
         }
+    }
+
+    // MARK: Direct calls
+
+    func executor(of host: AttemptID) -> SharingExecutor? { executors.values.first { $0.hosts(host) } }
+
+    func announced(_ attempt: AttemptID, of host: AttemptID, since: Instant) {
+        guard isAlive else { return }
+        if core.find(attempt) == nil { _ = admit(direct: attempt, of: host) }
+        told(about: attempt) { .directCallBegan($0, at: since) }
+        if !sessions.contains(attempt.task.session) { told(about: attempt) { .attemptDisowned($0) } }
+    }
+
+    private func inquire(_ attempt: AttemptID, of host: AttemptID) {
+        guard core.find(attempt) == nil else { return }
+        if let executor = admit(direct: attempt, of: host) { return executor.inquire(attempt) }
+        performActions()
+        report(.returned(attempt))
+    }
+
+    private func admit(direct attempt: AttemptID, of host: AttemptID) -> SharingExecutor? {
+        let order = order(attempt, .guest(of: host))
+        guard let (handle, executor) = core.admit(direct: order) else { return nil }
+        orders[handle.index] = order
+        planTurn(at: world.now + world.upTo(.microseconds(30)))
+        return executors[executor.int]
     }
 
     // MARK: Faults
@@ -191,14 +224,18 @@ final class SharingWorker {
     private func turn() {
         turnAt = .distantFuture
         core.decide(now: world.now, into: &actions)
+        performActions()
+        core.checkInvariants()
+        if core.wakeUp < .distantFuture { planTurn(at: max(core.wakeUp, world.now + .microseconds(10))) }
+    }
+
+    private func performActions() {
         var next = 0
         while next < actions.count {
             perform(actions[next])
             next += 1
         }
         actions = []
-        core.checkInvariants()
-        if core.wakeUp < .distantFuture { planTurn(at: max(core.wakeUp, world.now + .microseconds(10))) }
     }
 
     private func perform(_ action: WorkerCore.Action) {

@@ -1,5 +1,6 @@
 // The fifth simulated world: actors and pools in the production cores of scheduler and workers, with virtual
-// executors. Clients call the scheduler directly, and its store confirms at once.
+// executors. Clients reach the scheduler without delay, except each `DirectCaller`. The store confirms at
+// once.
 //
 // Clients and faults act at random for a while. Then the faults end, the actors are killed, and every task
 // must end. `SharedTask` has the promises about order and uniqueness.
@@ -14,6 +15,7 @@ final class SharingWorld: SmallWorld<SharingSituation> {
     /// In the order of submission.
     private(set) var order: [SharedTask] = []
     private var sessions: [(id: SessionID, last: UInt64)] = []
+    private(set) var callers: [DirectCaller] = []
     private var lastID: UInt64 = 0
     private var span = Interval.zero
 
@@ -39,6 +41,7 @@ final class SharingWorld: SmallWorld<SharingSituation> {
         }
         run(for: span + .seconds(30))
         awaitEnd { !$0.isActor }
+        for caller in callers { caller.stop() }
         for task in order where task.isActor { scheduler.cancel(task, alsoRunning: true) }
         awaitEnd { _ in true }
         run(for: .seconds(30))
@@ -75,7 +78,10 @@ final class SharingWorld: SmallWorld<SharingSituation> {
                     concurrency: random.element(of: [1, 1, 4]), restarts: restarts, keepsSlot: false,
                     yields: restarts == 0),
                 place)
-        case 12..<55 where !actors.isEmpty:
+        case 12..<27 where !actors.isEmpty:
+            callers.append(DirectCaller(of: random.element(of: actors.suffix(3)).id, world: self))
+            callers.last?.call()
+        case 27..<55 where !actors.isEmpty:
             let actor = random.element(of: actors.suffix(3))
             for _ in 0..<random.element(of: [1, 3, 20]) { submit(.call(actor.id), place) }
         case 55..<75:
@@ -87,12 +93,20 @@ final class SharingWorld: SmallWorld<SharingSituation> {
         case 85..<88 where !actors.isEmpty: scheduler.cancel(random.element(of: actors), alsoRunning: true)
         case 88..<90:
             count(.sessionClosed)
-            let id = sessions.remove(at: place).id
-            for task in order where task.id.session == id { task.isDropped = true }
-            scheduler.close(id)
+            close(sessions.remove(at: place).id)
             openSession()
         default: submit(.none, place)
         }
+    }
+
+    func close(_ session: SessionID) {
+        for task in order where task.id.session == session { task.isDropped = true }
+        scheduler.close(session)
+    }
+
+    func add(_ task: SharedTask) {
+        tasks[task.id] = task
+        order.append(task)
     }
 
     private func submit(_ sharing: Sharing, _ place: Int) {
@@ -103,8 +117,7 @@ final class SharingWorld: SmallWorld<SharingSituation> {
             task.dependency =
                 order.suffix(20).first { $0.id.session == id.session && !$0.isActor }?.id.sequence
         }
-        tasks[id] = task
-        order.append(task)
+        add(task)
         note("\(id) is submitted: \(sharing), \(task.behaviour), after \(task.dependency ?? 0)")
         scheduler.submit(task)
     }

@@ -101,6 +101,7 @@ extension Scheduler {
         if backends.isInUse { noteInner(task, on: worker.row) }
         tasks.enter(.assigned(Holding(worker: worker.row, weight: 0, charged: 0, since: now)), task)
         hold(guest: task, on: worker.row, with: isSame ? host : .none)
+        shared[task].isUnconfirmed = true
         if !tasks[task].flags.isDisjoint(with: [.cancelled, .expired]) {
             actions.append(.stop(handle, attempt: tasks[task].attempt, on: worker))
         } else if tasks[task].flags.contains(.cancelledUnlessStarted) {

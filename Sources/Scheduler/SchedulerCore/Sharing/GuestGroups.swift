@@ -44,6 +44,8 @@ struct Role: BitwiseCopyable {
     var isQueued = false
     /// Whether it could never start, and ends as soon as it is back from its worker.
     var isRefused = false
+    /// Whether its attempt is a direct call that may yet be returned, so that later calls have to wait.
+    var isUnconfirmed = false
 
     // For a host:
     var guests: UInt32 = 0

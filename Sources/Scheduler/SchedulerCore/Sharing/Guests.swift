@@ -65,6 +65,7 @@ extension Scheduler {
                     if stored.missing == 0 || !waitIfValueIsMissing(handle.row) { return handle.row }
                     continue
                 case .waiting, .delayed: if shared.groups[group].isActor { return .none }
+                case .assigned where shared[handle.row].isUnconfirmed: return .none
                 case .vacant, .following, .recording, .assigned, .inside, .ended, .settled: break
                 }
                 shared[handle.row].isQueued = false
@@ -128,7 +129,7 @@ extension Scheduler {
         tasks.unlink(task, from: &workers[worker].guests)
         tasks[task].flags.subtract(.ofAttempt)
         let host = host(of: task)
-        shared[task].host = .none
+        (shared[task].host, shared[task].isUnconfirmed) = (.none, false)
         shared[groupOf: task].held -= 1
         shared.mark(shared[task].group)
         guard host != .none else { return shared[groupOf: task].strays -= 1 }

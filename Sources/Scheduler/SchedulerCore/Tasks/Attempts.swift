@@ -166,6 +166,9 @@ extension Scheduler {
         tasks[handle.row].flags.remove(.cancelledUnlessStarted)
         if tasks[handle.row].isGuest {
             tasks[handle.row].flags.remove(.retracting)
+            if exchange(&shared[handle.row].isUnconfirmed, with: false) {
+                shared.mark(shared[handle.row].group)
+            }
             return actions.append(.notifyStarted(handle))
         }
         workers[worker.row].started += 1

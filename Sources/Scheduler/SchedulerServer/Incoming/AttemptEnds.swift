@@ -31,7 +31,7 @@ final class AttemptEnds: Part {
     private let lineages: Lineages
     private let results: BatchResults
     private let staging: Staging
-    private let offers: DirectOffers
+    let direct: DirectCalls
 
     /// Attempts that have ended, and whose value lacks a copy before it can be committed. Those that followed
     /// them in a chain wait behind them, with or without an object.
@@ -40,12 +40,12 @@ final class AttemptEnds: Part {
     init(
         _ tables: Tables, _ leadership: Leadership, _ requirements: RequirementTable, _ objects: ObjectTables,
         _ history: TaskHistory, _ telemetry: Telemetry, _ placements: Placements, _ payloads: Payloads,
-        _ lineages: Lineages, _ results: BatchResults, _ staging: Staging, _ offers: DirectOffers
+        _ lineages: Lineages, _ results: BatchResults, _ staging: Staging, _ direct: DirectCalls
     ) {
         (self.tables, self.leadership, self.requirements) = (tables, leadership, requirements)
         (self.objects, self.history, self.telemetry) = (objects, history, telemetry)
         (self.placements, self.payloads, self.lineages) = (placements, payloads, lineages)
-        (self.results, self.staging, self.offers) = (results, staging, offers)
+        (self.results, self.staging, self.direct) = (results, staging, direct)
     }
 
     /// Handles the outcome of a task that the client ran inside the task that waited for it, or of a
@@ -199,7 +199,7 @@ final class AttemptEnds: Part {
         guard verdict == .committed else { return false }
         let ran = Interval.microseconds(Int64(head.ranMicroseconds))
         let waited = Interval(nanoseconds: (now - submitted).nanoseconds - ran.nanoseconds)
-        if core.sharesExecutors, tasks[task].isAwaited { offers.offer(after: ended) }
+        if core.sharesExecutors, tasks[task].isAwaited { direct.offers.offer(after: ended) }
         payloads.releaseArguments(of: task)
         history.keepEndedName(of: task)
         (tasks[task].choice, tasks[task].estimatedMicroseconds) = core.placement(of: task)

@@ -36,14 +36,14 @@ final class ClientRecords: Part {
         _ placements: Placements, _ definitions: Definitions, _ actors: ActorDirectory, _ payloads: Payloads,
         _ results: BatchResults, _ readers: BatchReaders, _ chunks: ChunkSender, _ outcomes: OutcomeWriter,
         _ values: ClientValues, _ ends: AttemptEnds, _ shortages: Shortages, _ hosting: ServiceHosting,
-        _ batchRequests: BatchRequests, _ suspensions: SuspendRequests, _ direct: DirectCalls
+        _ batchRequests: BatchRequests, _ suspensions: SuspendRequests
     ) {
         (self.tables, self.leadership, self.objects, self.outbox) = (tables, leadership, objects, outbox)
         (self.placements, self.definitions, self.actors) = (placements, definitions, actors)
         (self.payloads, self.results, self.readers, self.chunks) = (payloads, results, readers, chunks)
         (self.outcomes, self.values, self.ends, self.shortages) = (outcomes, values, ends, shortages)
         (self.hosting, self.batchRequests, self.suspensions) = (hosting, batchRequests, suspensions)
-        self.direct = direct
+        direct = ends.direct
     }
 
     func take(

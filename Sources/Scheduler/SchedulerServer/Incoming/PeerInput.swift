@@ -19,6 +19,8 @@ final class PeerInput: Part {
     private let joining: Joining
     private let clientRecords: ClientRecords
     private let workerRecords: WorkerRecords
+    /// It has the records that were postponed.
+    let direct: DirectCalls
 
     /// Returning workers whose `holding` has not arrived, with their frames so far.
     private var unjoined: [TransportHandle: (hello: Hello, frames: [ReceivedFrame])] = [:]
@@ -28,11 +30,12 @@ final class PeerInput: Part {
         _ tables: Tables, _ acceptor: Acceptor, _ telemetry: Telemetry, _ outcomes: OutcomeWriter,
         _ departures: Departures, _ batches: LeftSessions, _ returning: ReturningWorkers,
         _ watch: WorkerWatch, _ joining: Joining, _ clientRecords: ClientRecords,
-        _ workerRecords: WorkerRecords
+        _ workerRecords: WorkerRecords, _ direct: DirectCalls
     ) {
         (self.tables, self.acceptor, self.telemetry, self.outcomes) = (tables, acceptor, telemetry, outcomes)
         (self.departures, self.batches, self.returning, self.watch) = (departures, batches, returning, watch)
         (self.joining, self.clientRecords, self.workerRecords) = (joining, clientRecords, workerRecords)
+        self.direct = direct
     }
 
     /// Call it when no actions are pending.

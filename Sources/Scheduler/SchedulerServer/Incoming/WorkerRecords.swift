@@ -23,11 +23,11 @@ final class WorkerRecords: Part {
     init(
         _ tables: Tables, _ history: TaskHistory, _ telemetry: Telemetry, _ outbox: Outbox,
         _ ends: AttemptEnds, _ traffic: StoreTraffic, _ hosting: ServiceHosting, _ batches: LeftSessions,
-        _ returning: ReturningWorkers, _ watch: WorkerWatch, _ direct: DirectCalls
+        _ returning: ReturningWorkers, _ watch: WorkerWatch
     ) {
         (self.tables, self.history, self.telemetry, self.outbox) = (tables, history, telemetry, outbox)
         (self.ends, self.traffic, self.hosting, self.batches) = (ends, traffic, hosting, batches)
-        (self.returning, self.watch, self.direct) = (returning, watch, direct)
+        (self.returning, self.watch, direct) = (returning, watch, ends.direct)
     }
 
     func take(
