@@ -112,7 +112,8 @@ struct Benchmark {
     private func handle() async throws -> [Contender] {
         let actor = try await client.actor(.python("\(Self.work):Adder"))
         let object = try await client.python.import(Self.work).Adder()
-        return [
+        let module = PythonBinding.Place(Self.work, client, nil, nil)
+        return try peers("/add", Pair(), 3, count: plan.size).filter { $0.name == "socket" } + [
             Contender(name: "actor", calls: plan.size) { calls in
                 for _ in 0..<calls {
                     let sum = try await actor.call("add", 1, 2, as: Int.self).value
@@ -122,6 +123,14 @@ struct Benchmark {
             Contender(name: "handle", calls: plan.size) { calls in
                 for _ in 0..<calls {
                     let sum = try await object.add(1, 2).value(as: Int.self)
+                    try check(sum == 3)
+                }
+            },
+            Contender(name: "binding", calls: plan.size) { calls in
+                for _ in 0..<calls {
+                    // What `isthmus bind` writes for this function.
+                    let sum = try await PythonBinding("add", [.pass(1), .pass(2)]).value(
+                        Int.self, at: module, nil)
                     try check(sum == 3)
                 }
             },

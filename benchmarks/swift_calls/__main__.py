@@ -48,9 +48,10 @@ def rows(measurement: str, size: int, figures: dict[str, float]) -> Iterator[Row
             what = f"growth of the {side} process over {figures['handles']:,.0f} handles"
             yield Row(what, figures[side.lower()] / 2**20, "MiB")
     elif measurement == "handle":
-        yield Row("a call of an actor", figures["actor"] * 1e6, "µs")
-        yield Row("a call on a handle", figures["handle"] * 1e6, "µs")
-        yield Row("the handle's time over the actor's", figures["handle"] / figures["actor"])
+        ways = {"actor": "of an actor", "handle": "on a handle", "binding": "through bindings"}
+        theirs = figures["socket"] * 1e6
+        for way, words in ways.items():
+            yield Row(f"a call {words}", figures[way] * 1e6, "µs", "FastAPI, bare socket", theirs)
     else:
         what, unit, factor = {
             "single": ("one call at a time", "µs", 1e6),

@@ -45,6 +45,13 @@ class Fake(types.ModuleType):
     def value(self, data: bytes) -> None:
         self.finish(0, 0, "", ((0, 1, data, ()),))
 
+    def unpack_plain(self, _: bytes) -> None: ...
+
+    def pack_plain(self, _: object) -> None: ...
+
+    def neutral_value(self, data: bytes) -> None:
+        self.finish(0, 0, "", ((0, 2, data, ()),))
+
     def finish(self, status: int, reason: int, detail: str, parts: tuple[Any, ...]) -> None:
         assert self.current is not None
         self.current = None

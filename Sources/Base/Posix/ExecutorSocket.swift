@@ -37,19 +37,6 @@ package struct ExecutorSocket: Sendable {
 
     package func removeInput(_ added: Int32) { _ = cposix_epoll_remove(input, added) }
 
-    /// Blocks until the socket or the other descriptor has input, or a signal arrives.
-    package func awaitInput(or other: Int32) -> (own: Bool, other: Bool) {
-        var watched = (
-            pollfd(fd: rawValue, events: Int16(POLLIN), revents: 0),
-            pollfd(fd: other, events: Int16(POLLIN), revents: 0)
-        )
-        // Safe: a pair is laid out like an array, and outlives the call.
-        _ = unsafe withUnsafeMutablePointer(to: &watched) {
-            unsafe $0.withMemoryRebound(to: pollfd.self, capacity: 2) { unsafe poll($0, 2, -1) }
-        }
-        return (watched.0.revents != 0, watched.1.revents != 0)
-    }
-
     /// Blocks until there is input. A blocking `read` would also be woken when the worker takes the output.
     package func awaitInput() {
         var watched = pollfd(fd: rawValue, events: Int16(POLLIN), revents: 0)

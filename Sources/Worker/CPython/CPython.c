@@ -26,6 +26,12 @@ const char *cpython_load(const char *path) {
     *(void **)&cpython_loaded.name = find(library, #name, path);                              \
     if (cpython_loaded.name == NULL) return complaint;
     CPYTHON_FUNCTIONS(CPYTHON_FIND)
+    const char *types[CPYTHON_NONE] = {"PyLong_Type", "PyFloat_Type", "PyUnicode_Type", "PyBytes_Type",
+                                       "PyBool_Type", "PyList_Type",  "PyDict_Type"};
+    for (int kind = 0; kind < CPYTHON_NONE; kind++) {
+        cpython_loaded.types[kind] = find(library, types[kind], path);
+        if (cpython_loaded.types[kind] == NULL) return complaint;
+    }
     cpython_loaded.none = find(library, "_Py_NoneStruct", path);
     if (cpython_loaded.none == NULL) return complaint;
     cpython_loaded.runtime_error = find(library, "PyExc_RuntimeError", path);

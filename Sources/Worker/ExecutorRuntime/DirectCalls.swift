@@ -42,6 +42,11 @@ extension ExecutorChannel {
         state.direct = nil
     }
 
+    /// Blocks the runner until the worker has sent something, or `direct` is readable.
+    func awaitInput(or direct: Int32) -> (Bool, Bool) {
+        spin.input(at: socket.rawValue, or: direct) ?? pollInput(socket.rawValue, direct, waits: true)
+    }
+
     /// Takes a call if it can start at once, and returns those that cannot.
     /// - Parameter isRunner: whether the runner calls this between two guests. It leaves further calls
     ///   unread, because it is likely to be back in a moment.

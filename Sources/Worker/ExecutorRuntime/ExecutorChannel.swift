@@ -69,6 +69,7 @@ package final class ExecutorChannel: Sendable {
     let olderProcess = Atomic<Int32>(0)
     /// Readable when a direct call may have arrived; -1 if none can.
     let directDescriptor = Atomic<Int32>(-1)
+    let spin = BriefSpin()
     private let takesMetrics = Atomic<Bool>(false)
     private let detached = Atomic<Bool>(false)
     let whenAbandoned: @Sendable () -> Void

@@ -75,7 +75,7 @@ extension ExecutorChannel {
             )
             if isWatched { hideInput(true) }
             if isWatched, direct < 0 { socket.awaitInput() }
-            let (hasInput, hasCall) = direct < 0 ? (true, false) : socket.awaitInput(or: direct)
+            let (hasInput, hasCall) = direct < 0 ? (true, false) : awaitInput(or: direct)
             var isOver = false
             if hasInput, case .endOfFile = try input!.read(socket, waiting: true) { isOver = true }
             try state.withLock { state throws(any Error) in

@@ -33,7 +33,7 @@ enum BuiltinFunctions {
     static var all: [Entry] {
         unsafe [
             Entry("next", noArguments: next), Entry("again", noArguments: again),
-            Entry("value", oneArgument: value),
+            Entry("value", oneArgument: value), Entry("neutral_value", oneArgument: neutralValue),
             Entry("finish", arguments: finish), Entry("stopping", noArguments: stopping),
             Entry("running", noArguments: running), Entry("ready", oneArgument: ready),
             Entry("failed", oneArgument: failed), Entry("detach", noArguments: detach),
@@ -55,16 +55,21 @@ enum BuiltinFunctions {
         }
     }
 
-    private static let value: cpython_call = { _, object in
+    private static let value: cpython_call = { _, object in unsafe finish(.pickle, object) }
+    private static let neutralValue: cpython_call = { _, object in unsafe finish(.neutral, object) }
+
+    @unsafe private static func finish(_ codec: Codec, _ object: UnsafeMutablePointer<PyObject>?)
+        -> UnsafeMutablePointer<PyObject>?
+    {
         unsafe Interpreter.entered { python throws(PythonError) in
             let channel = BuiltinModule.channel
             let value = try unsafe PyBytes(object!, python)
             guard value.count < Limits.inlineBytesMax else {
-                let part = unsafe BorrowedPart(.value, .pickle, value.bytes, buffers: [])
+                let part = unsafe BorrowedPart(.value, codec, value.bytes, buffers: [])
                 python.released { unsafe channel.finish(.value, .none, detail: "", parts: [part]) }
                 return try whatChanged(python)
             }
-            if unsafe channel.appendValue(.pickle, value.bytes.bytes) { python.released { channel.flush() } }
+            if unsafe channel.appendValue(codec, value.bytes.bytes) { python.released { channel.flush() } }
             return try whatChanged(python)
         }
     }

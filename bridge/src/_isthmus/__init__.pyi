@@ -24,6 +24,15 @@ def again() -> None:
     This is needed if an interrupt arrived before the result was processed.
     """
 
+def unpack_plain(data: Buffer, /) -> Any:
+    """Decode a small neutral value of scalars, lists and dicts with text keys; None for any other data."""
+
+def pack_plain(value: object, /) -> bytes | None:
+    """Encode such a value; None for any other."""
+
+def neutral_value(data: Buffer, /) -> int | None:
+    """Like `value`, for a neutral one."""
+
 def value(data: Buffer, /) -> int | None:
     """End the current task with a pickled value that has no out-of-band buffers.
 

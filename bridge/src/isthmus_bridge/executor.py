@@ -9,10 +9,8 @@ from __future__ import annotations
 
 import atexit
 import functools
-import importlib.util
 import os
 import pickle
-import re
 import signal
 import sys
 from types import CoroutineType
@@ -24,6 +22,7 @@ from isthmus_bridge import calls, cancellation, endings, results, state
 from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.endings import OutcomeError
 from isthmus_bridge.namespaces import loading
+from isthmus_bridge.neutral import Packed
 from isthmus_bridge.runtime import (
     children,
     client_features,
@@ -34,6 +33,7 @@ from isthmus_bridge.runtime import (
     path_order,
     program_modules,
     stale_imports,
+    suitability,
     task_end,
 )
 from isthmus_bridge.runtime.builtin_names import watch
@@ -66,8 +66,8 @@ __all__ = ["CALL", "Executor", "main"]
 _SMALL = frozenset({type(None), bool, int, float, str, bytes})
 """Types of simple results. Their pickles contain neither functions nor out-of-band buffers."""
 
-VERSIONS = ((3, 10), (3, 14))
-"""The oldest and newest supported versions of Python."""
+_NEUTRAL_CALL = (calls.NEUTRAL, calls.NEUTRAL, 0, (), ())
+"""The rest of a work item whose arguments and result are neutral, and that has no dependencies."""
 
 
 class Executor:
@@ -129,6 +129,9 @@ class Executor:
             if work is None:
                 return
             kind, session, function, payload, rest = work
+            is_neutral = kind == CALL and rest == _NEUTRAL_CALL and not keeper.sessions and not broken
+            if is_neutral and self._call_plain(session, function, payload):
+                continue
             if kind != PLAIN_CALL or broken or keeper.sessions or has_context(payload):
                 self.handle(kind, session, function, payload, rest)
                 # An actor brings a keeper of its own.
@@ -177,6 +180,30 @@ class Executor:
                 raise
             except BaseException as error:
                 self._fail(error)
+
+    def _call_plain(self, session: int, function: int, payload: Any) -> bool:
+        """Run a call of Swift in few steps. Returns false, without any effect, unless its arguments are plain."""
+        call, args = self._functions.loaded.get((session, function)), _isthmus.unpack_plain(payload)
+        has_keywords = type(args) is dict and args.keys() == {"args", "kwargs"}
+        if call is None or not (has_keywords or type(args) is list):
+            return False
+        try:
+            value = call(*args["args"], **args["kwargs"]) if has_keywords else call(*args)
+            data = value.data if type(value) is Packed else _isthmus.pack_plain(value)
+            if data is None or len(data) >= INLINE_BYTES_MAX or task_end.actions or self._log.lines:
+                self._end_with_value(value, call, calls.NEUTRAL)
+                return True
+            try:
+                sys.stdout.flush()
+                sys.stderr.flush()
+            except Exception:
+                self._flush()
+            self._finish(endings.VALUE, endings.NO_REASON, "", (), data)
+        except state.RestoreError:
+            raise
+        except BaseException as error:
+            self._fail(error)
+        return True
 
     def handle(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
         """Handle everything except plain calls, and all calls of sessions with a special state."""
@@ -232,6 +259,8 @@ class Executor:
             return
         if THREAD_HOST <= mode <= ACTOR_HOST:
             self._begin_host(mode, (kind, session, function, payload, rest))
+            return
+        if rest == _NEUTRAL_CALL and self._call_plain(session, function, payload):
             return
         arguments = (codec, payload, buffers)
         try:
@@ -365,10 +394,15 @@ class Executor:
             parts = (*parts, (results.LOG_PART, calls.RAW, self._log.take(), ()))
         self._finish(endings.VALUE, endings.NO_REASON, detail, parts)
 
-    def _finish(self, status: int, reason: int, detail: str, parts: tuple[results.Part, ...]) -> None:
+    def _finish(
+        self, status: int, reason: int, detail: str, parts: tuple[results.Part, ...], neutral: bytes = b""
+    ) -> None:
+        """End the task. A small `neutral` value stands for all other arguments, and is sent faster."""
         if sys.gettrace() is not None or sys.getprofile() is not None or watch.changed:
             self._state.restore_hooks()
-        changed = _isthmus.finish(status, reason, detail, parts)
+        changed = (
+            _isthmus.neutral_value(neutral) if neutral else _isthmus.finish(status, reason, detail, parts)
+        )
         if self._actor_of is not None:
             # Its state is worth more than a module that may fail to be imported again.
             cancellation.broken_imports.clear()
@@ -426,7 +460,7 @@ def main() -> None:
     """Report that the executor is ready, and run tasks until the worker requests a shutdown."""
     path_order.arrange()
     own_client.lend()
-    if problem := _unsupported_reason():
+    if problem := suitability.unsupported_reason():
         _isthmus.failed(problem)
         os._exit(1)
     cancellation.install()
@@ -442,7 +476,7 @@ def main() -> None:
             ("kind", "python"),
             ("python", f"{sys.version_info[0]}.{sys.version_info[1]}"),
             ("python_version", sys.version.split()[0]),
-            ("cloudpickle", _cloudpickle_version()),
+            ("cloudpickle", suitability.cloudpickle_version()),
             ("executable", sys.executable),
             ("hosts", "1"),
         )
@@ -458,43 +492,3 @@ def _exit(*, is_replaced: bool) -> None:
     atexit._run_exitfuncs()
     output.flush()
     os._exit(0)
-
-
-def _unsupported_reason() -> str:
-    """The reason why this environment cannot run tasks; empty if it can."""
-    if not os.path.exists(sys.executable):
-        return f"{sys.executable} was removed, so tasks would get the packages of another environment"
-    version = sys.version_info[:2]
-    if not VERSIONS[0] <= version <= VERSIONS[1]:
-        return (
-            f"{sys.executable} is Python {version[0]}.{version[1]}: an executor hosts 3.10 to 3.14. "
-            f"Choose another one with --python"
-        )
-    if not getattr(sys, "_is_gil_enabled", lambda: True)():
-        return f"{sys.executable} is a free-threaded build, which is not supported: choose one with a GIL"
-    try:
-        _cloudpickle_version()
-    except Exception as error:
-        return (
-            f"cloudpickle cannot be imported by {sys.executable} ({error}). "
-            f"Install it: {sys.executable} -m pip install cloudpickle"
-        )
-    return ""
-
-
-def _cloudpickle_version() -> str:
-    """Read the installed version without the slow import, because most executors never pickle by value."""
-    spec = importlib.util.find_spec("cloudpickle")
-    if spec is None:
-        raise ModuleNotFoundError("No module named 'cloudpickle'")
-    try:
-        with open(spec.origin or "", encoding="utf-8") as file:
-            source = file.read()
-        found = re.search(r"""^__version__ = ["']([^"']+)["']""", source, re.MULTILINE)
-    except (OSError, ValueError):
-        found = None
-    if found:
-        return found[1]
-    import cloudpickle
-
-    return str(cloudpickle.__version__)

@@ -54,7 +54,9 @@ package struct ByteReader: ~Escapable {
         let range = try range(count, what)
         // Safe: the copy is made before the borrow ends.
         let string = unsafe bytes.extracting(range).withUnsafeBytes { text in
-            unsafe String(validating: text, as: UTF8.self)
+            // Validating is not specialised for these bytes, and slow.
+            unsafe text.allSatisfy({ $0 < 0x80 })
+                ? String(decoding: text, as: UTF8.self) : String(validating: text, as: UTF8.self)
         }
         guard let string else { throw WireError("\(what) is not UTF-8") }
         return string

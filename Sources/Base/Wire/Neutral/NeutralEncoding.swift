@@ -22,7 +22,8 @@ package struct NeutralEncoding: Sendable {
     ///
     /// - Parameter aligningArrays: whether large arrays are padded, so that a reader can use them in place.
     package init(_ value: NeutralValue, aligningArrays: Bool = false) throws(NeutralError) {
-        var writer = ByteWriter()
+        // Most values are small, and would otherwise grow in several steps.
+        var writer = ByteWriter(capacity: 160)
         var large = LargeBuffers(alignsArrays: aligningArrays)
         try writer.neutral(value, depth: 0, &large)
         let count = writer.count + large.byteCount

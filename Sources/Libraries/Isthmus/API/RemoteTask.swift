@@ -106,7 +106,7 @@ extension RemoteTask: NeutralRepresentable {
 /// An argument of any type, so that arrays and dictionaries can mix values and tasks:
 /// `submit(f, [TaskArgument(1), task.argument])`.
 public struct TaskArgument: Encodable, Sendable {
-    private let content: any Encodable & Sendable
+    let content: any Encodable & Sendable
 
     /// Wraps anything that `submit` accepts.
     public init(_ content: any Encodable & Sendable) { self.content = content }

@@ -139,7 +139,8 @@ struct ReceivedOutcome: Sendable {
 
     /// Why there is no value; nil if there is one.
     func error(of entry: TaskEntry) -> IsthmusError? {
-        error(
+        if head.status == .value { return nil }
+        return error(
             head.status, head.reason,
             failure(of: entry, detail: detail.isEmpty ? describe(of: entry) : detail),
             // Only Python names the base classes of an exception.

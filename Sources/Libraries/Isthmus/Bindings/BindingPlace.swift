@@ -64,6 +64,15 @@ extension PythonBinding {
             return names.reduce(imported) { $0[attribute: String($1)] }
         }
 
+        /// Like `imported`, without a round trip: the call that uses it imports the module.
+        fileprivate var target: PythonObject {
+            get throws {
+                guard case .module(let module, _) = content else { return try object }
+                return PythonObject(
+                    root: .names(module.interpreter), attributePath: ["import " + module.name])
+            }
+        }
+
         fileprivate var runsTasks: Bool {
             switch content {
             case .module(_, let runsTasks): runsTasks
@@ -110,13 +119,13 @@ extension PythonBinding {
     ) async throws -> Value {
         if case .actor(let actor) = place.content { return try await value(type, in: actor, nil) }
         guard case .call = action else { return try await object(at: place).value(as: type) }
-        let target = try await place.imported()
+        let target = try place.target
         return try await made(for: target).value(type, in: target)
     }
 
     /// The handle of the result.
     nonisolated(nonsending) public func object(at place: Place) async throws -> PythonObject {
-        let target = try await place.imported()
+        let target = if case .call = action { try place.target } else { try await place.imported() }
         let call = try await made(for: target)
         switch action {
         case .call: return try await call.object(in: target)
@@ -164,6 +173,10 @@ extension PythonBinding {
 
     /// This call with an object in place of each `Part`.
     nonisolated(nonsending) private func made(for target: PythonObject) async throws -> PythonBinding {
+        // Comparing types is faster than casts that fail.
+        if keywords.isEmpty, positional.allSatisfy({ $0.map { type(of: $0) } == TaskArgument.self }) {
+            return self
+        }
         var call = self
         for case (let index, let part as Part) in positional.enumerated() {
             call.positional[index] = try await part.made(beside: target, "\(name), argument \(index + 1)")

@@ -24,6 +24,11 @@ struct PythonArguments {
         if kind == Int.self, let number = argument as? Int { return .int(Int64(number)) }
         if kind == Double.self, let number = argument as? Double { return .float(number) }
         if kind == String.self, let text = argument as? String { return .string(text) }
+        if kind == TaskArgument.self, let content = (argument as? TaskArgument)?.content,
+            Self.isScalar(type(of: content))
+        {
+            return try form(content, depth: depth)
+        }
         if kind == PythonObject.self, let object = argument as? PythonObject {
             return object.neutralValue(dependencies)
         }
@@ -56,6 +61,10 @@ struct PythonArguments {
 
     private static func hasByteArrays(_ kind: Any.Type) -> Bool {
         kind == [UInt8].self || (kind as? any Container.Type).map { hasByteArrays($0.elementType) } == true
+    }
+
+    private static func isScalar(_ kind: Any.Type) -> Bool {
+        kind == Int.self || kind == Double.self || kind == String.self
     }
 
     private func spreading(_ stars: String, _ values: Any) throws(NeutralError) -> NeutralValue {

@@ -4,6 +4,8 @@ extension Limits {
     /// How long the release of an object waits for a call that takes it along. It is long beside a round
     /// trip, so a busy program sends few tasks that only release.
     static let pythonReleaseDelay = Duration.milliseconds(20)
+    /// So many requests within that time are a loop of short calls.
+    static let pythonBusyRequestsMin = 20
     /// The longest pause before an idle interpreter is asked whether one of its threads calls a closure.
     /// Each question is a task. A task that runs its event loop also takes at most this long.
     static let pythonPollPauseMax = Duration.milliseconds(320)

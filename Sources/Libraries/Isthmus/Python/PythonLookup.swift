@@ -15,12 +15,12 @@ final class PythonLookup: Sendable {
     init(_ name: String, of owner: PythonObject, in process: PythonProcess) {
         (self.name, self.owner, self.process) = (name, owner, process)
         (number, block) = (process.nextNumber(), PythonBlock.innermost(of: process)?.number ?? 0)
-        process.lookups.add([.init(self)])
+        process.lookups.add(self)
         process.release([])
     }
 
     deinit {
-        process.lookups.remove([number])
+        process.lookups.remove(CollectionOfOne(number))
         process.release([number])
     }
 }
@@ -36,6 +36,8 @@ final class UnsentLookups: Sendable {
 
     private let entries = Mutex<[Int: Entry]>([:])
 
+    func add(_ lookup: PythonLookup) { entries.withLock { $0[lookup.number] = Entry(lookup) } }
+
     func add(_ added: [Entry]) {
         // They must neither end under the lock, nor before they are listed.
         let living = added.compactMap(\.lookup)
@@ -43,17 +45,25 @@ final class UnsentLookups: Sendable {
         withExtendedLifetime(living) {}
     }
 
-    func remove(_ numbers: [Int]) { entries.withLock { for number in numbers { $0[number] = nil } } }
+    func remove(_ numbers: some Sequence<Int>) {
+        entries.withLock { for number in numbers { $0[number] = nil } }
+    }
 
     /// All that are unsent or used, with those that lead to them, oldest first. Python skips what it has
     /// done.
     func all(and used: [PythonLookup]) -> [PythonLookup] {
-        var found: [Int: PythonLookup] = [:]
-        for last in used + entries.withLock({ Array($0.values) }).compactMap(\.lookup) {
-            for lookup in sequence(first: last, next: \.owner.attributeLookup) {
-                found[lookup.number] = lookup
+        var found = used
+        entries.withLock { for entry in $0.values { if let lookup = entry.lookup { found.append(lookup) } } }
+        // The usual case: a method that is called at once.
+        if used.count == 1, used[0].owner.attributeLookup == nil, found.allSatisfy({ $0 === used[0] }) {
+            return used
+        }
+        var byNumber: [Int: PythonLookup] = [:]
+        for last in found {
+            for lookup in sequence(first: last, next: { $0.owner.attributeLookup }) {
+                byNumber[lookup.number] = lookup
             }
         }
-        return found.values.sorted { $0.number < $1.number }
+        return byNumber.values.sorted { $0.number < $1.number }
     }
 }

@@ -20,6 +20,9 @@ final class PythonProcess: Sendable {
         var mayHaveChanged = false
         /// Ends the pause before it is asked.
         var alarm = Promise<Void>()
+        /// The requests since the last pause began, and for how much longer they may stand in for asking.
+        var requests = 0
+        var quietFor = Duration.zero
     }
 
     let lease: SessionLease
@@ -127,6 +130,7 @@ final class PythonProcess: Sendable {
     nonisolated(nonsending) func send(_ request: PythonRequest, number: Int) async throws -> PythonReply {
         let released = try state.withLock { state in
             if let end = state.end { throw end }
+            state.requests += 1
             return exchange(&state.released, with: [])
         }
         defer {
@@ -244,6 +248,15 @@ extension PythonProcess {
 
     /// Returns the pause before the next time; nil if nothing is left to do.
     private func tidy(after pause: Duration) async -> Duration? {
+        // A loop of short calls takes the releases along, and each request beside it would end its direct
+        // calls.
+        let isPutOff = state.withLock { state in
+            state.quietFor -= Limits.pythonReleaseDelay
+            return exchange(&state.requests, with: 0) >= Limits.pythonBusyRequestsMin
+                && state.quietFor > .zero
+                && !state.alarm.isDone
+        }
+        if isPutOff { return Limits.pythonReleaseDelay }
         let idle = state.withLock { state -> [Int]? in
             state.isTidying = exchange(&state.mayHaveChanged, with: false) || !state.released.isEmpty
             guard state.isTidying else { return nil }
@@ -260,7 +273,9 @@ extension PythonProcess {
             calls.wake(tidied.ended)
             // Returned, so that they are dropped outside the lock.
             _ = state.withLock { state -> [Closure] in
-                if tidied.threads || tidied.served || tidied.loop != .idle { state.mayHaveChanged = true }
+                let isQuiet = !tidied.threads && !tidied.served && tidied.loop == .idle
+                if !isQuiet { state.mayHaveChanged = true }
+                state.quietFor = isQuiet ? Limits.pythonPollPauseMax : .zero
                 return tidied.dropped.compactMap { state.closures.removeValue(forKey: $0) }
             }
             if tidied.served || tidied.loop == .busy { return .zero }

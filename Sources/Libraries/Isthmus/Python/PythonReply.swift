@@ -27,7 +27,7 @@ struct PythonReply: Sendable {
         let parts = form.listed
         if parts.count < 2 {
             (kind, content, reference) = (.object, form, PythonReference(process, number, form: form))
-        } else if parts.count == 2, let kind = Kind(rawValue: try parts[0].decoded(as: Int.self)) {
+        } else if parts.count == 2, case .int(let code) = parts[0], let kind = Kind(rawValue: Int(code)) {
             (self.kind, content, reference) = (kind, parts[1], nil)
         } else {
             throw outcome.unreadable("The interpreter's reply is of another version", nil, entry)

@@ -62,13 +62,16 @@ struct PythonRequest: Sendable {
 
     /// Whether the process has made it for its own upkeep, and no caller waits for it.
     var isUpkeep: Bool { target == PythonReference.verbs && path == ["tidy"] }
-    var lookups: [PythonLookup] { objects.compactMap(\.attributeLookup).filter { $0.process === process } }
+    var lookups: [PythonLookup] {
+        objects.compactMap { $0.attributeLookup?.process === process ? $0.attributeLookup : nil }
+    }
 
     /// Encodes the arguments, and waits for the tasks among them.
     nonisolated(nonsending) mutating func add(
         _ arguments: [Any?], _ keywords: [(String, Any?)] = []
     ) async throws {
         let encoder = PythonArguments()
+        positional.reserveCapacity(arguments.count)
         for argument in arguments {
             positional.append(try encoder.encode(argument, placeOfNextArgument))
         }
@@ -134,12 +137,17 @@ struct PythonRequest: Sendable {
         -> NeutralEncoding
     {
         // Python reads one string of bytes faster than several numbers.
-        var head = ByteWriter()
-        let reads = lookups.flatMap { [$0.number, $0.owner.entryAndPath(in: process).0, $0.block] }
-        for word in [number, flags.rawValue, target, block, caller, lookups.count] + reads + released {
-            head.uint64(UInt64(truncatingIfNeeded: word))
+        var words = [number, flags.rawValue, target, block, caller, lookups.count]
+        words.reserveCapacity(words.count + 3 * lookups.count + released.count)
+        var all: [NeutralValue] = []
+        for lookup in lookups {
+            words += [lookup.number, lookup.owner.entryAndPath(in: process).0, lookup.block]
+            all.append(.string(lookup.name))
         }
-        let all = (lookups.map(\.name) + path).map { NeutralValue.string($0) }
+        words += released
+        for name in path { all.append(.string(name)) }
+        var head = ByteWriter()
+        head.numbers(words)
         let names = all.count == 1 ? all[0] : .array(all)
         let call = NeutralValue.call([.bytes(head.bytes), names] + positional, named)
         do {

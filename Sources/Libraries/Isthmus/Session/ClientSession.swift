@@ -120,8 +120,7 @@ final class ClientSession: Sendable {
         _ function: TaskFunction, _ options: TaskOptions, _ arguments: NeutralEncoding,
         dependencies: [TaskHandle], isValue: Bool = false, lease: SessionLease
     ) async throws -> TaskHandle {
-        if let problem = options.problem { throw IsthmusError.invalidOptions(problem) }
-        let definition = try function.definition()
+        let checked = try check(function, options)
         let envelope = isValue ? [] : try Envelope.current(for: function, options)
         guard envelope.count + arguments.count <= Limits.payloadBytesMax else {
             throw IsthmusError.limit("with their context, the arguments exceed payloadBytesMax: send less")
@@ -132,7 +131,7 @@ final class ClientSession: Sendable {
         // Their values must not be released before the scheduler knows that this task needs them.
         defer { withExtendedLifetime(dependencies) {} }
         let entry = try post(
-            function, options, definition, payload, counted: counted, dependencies.map { $0.entry.id },
+            function, options, checked, payload, counted: counted, dependencies.map { $0.entry.id },
             isValue: isValue)
         return TaskHandle(entry: entry, session: self, lease: lease)
     }
@@ -185,9 +184,9 @@ final class ClientSession: Sendable {
     }
 
     /// Numbers the task and appends it to the outbox. The caller must have taken credit for it.
-    /// - Parameter definition: nil for an attached task, which has no function and no options.
+    /// - Parameter checked: nil for an attached task, which has no function and no options.
     private func post(
-        _ function: TaskFunction, _ options: TaskOptions, _ definition: [UInt8]?,
+        _ function: TaskFunction, _ options: TaskOptions, _ checked: CheckedCall?,
         _ arguments: OutgoingPayload,
         counted: Int, _ dependencies: [TaskID], isValue: Bool
     ) throws(IsthmusError) -> TaskEntry {
@@ -198,9 +197,9 @@ final class ClientSession: Sendable {
                     throw state.renewal?.lostDependency ?? IsthmusError.foreignDependency
                 }
                 var (functionNumber, optionsNumber) = (UInt32(0), UInt32(0))
-                if let definition {
-                    functionNumber = state.definitions.number(of: function, definition, &state.outbox)
-                    optionsNumber = try state.definitions.number(of: options, &state.outbox)
+                if let checked {
+                    (functionNumber, optionsNumber) = try state.definitions.numbers(
+                        of: checked, &state.outbox)
                 }
                 let place = GraphPlace(needs: dependencies.map(\.sequence))
                 for need in place.needs { state.isArgument(need) }
@@ -208,7 +207,7 @@ final class ClientSession: Sendable {
                 state.next += 1
                 let entry = TaskEntry(
                     id: TaskID(session: state.id, sequence: sequence), function: function, options: options,
-                    isAttached: definition == nil)
+                    isAttached: checked == nil)
                 state.entries[sequence] = Unfinished(entry: entry, bytes: counted, place: place)
                 var task = Submitted(
                     sequence: sequence, function: functionNumber, options: optionsNumber, kind: function.kind,
@@ -219,6 +218,7 @@ final class ClientSession: Sendable {
                     mayWait =
                         state.route(&task, to: actor, isStream: options.isStream) && state.direct.isTicking
                 }
+                if case .host = options.role { state.direct.lastActor = sequence }
                 state.outbox.append(.submit(task))
                 return (entry, !mayWait && state.mustWake())
             } catch {

@@ -1,6 +1,7 @@
 // Tasks name their function and their options by numbers. The scheduler is told to forget those that were
 // not used for long, and keeps them for the tasks that have them. So a client may use any number of both.
 
+import Synchronization
 import TaskModel
 import Wire
 
@@ -13,18 +14,56 @@ extension Limits {
     static let functionBytesKeptMax = 64 << 20
 }
 
+/// A function and options that are valid. A loop submits the same ones again and again, and comparing them is
+/// much faster than checking, encoding and hashing them.
+final class CheckedCall: Sendable {
+    fileprivate let function: TaskFunction
+    fileprivate let options: TaskOptions
+    fileprivate let definition: [UInt8]
+
+    fileprivate init(_ function: TaskFunction, _ options: TaskOptions) throws(IsthmusError) {
+        if let problem = options.problem { throw .invalidOptions(problem) }
+        (self.function, self.options, definition) = (function, options, try function.definition())
+    }
+}
+
+extension ClientSession {
+    func check(_ function: TaskFunction, _ options: TaskOptions) throws(IsthmusError) -> CheckedCall {
+        if let last = state.withLock({ $0.definitions.last?.call }), last.function == function,
+            last.options == options
+        {
+            return last
+        }
+        return try CheckedCall(function, options)
+    }
+}
+
 /// The functions and options that the scheduler knows of a session.
 struct Definitions {
     /// Whether the scheduler knows the record `forget options`.
     var forgetsOptions = false
     private var functions = Numbering<TaskFunction>(capacity: Limits.functionsKeptMax)
     private var options = Numbering<TaskOptions>(capacity: Limits.optionSetsKeptMax)
+    /// Nil once any other function was looked up, which may have ended these numbers.
+    fileprivate private(set) var last: (call: CheckedCall, numbers: (UInt32, UInt32))?
+
+    /// The numbers of the function and of the options.
+    mutating func numbers(of call: CheckedCall, _ outbox: inout [ClientRequest]) throws(IsthmusError)
+        -> (UInt32, UInt32)
+    {
+        if let last, last.call === call { return last.numbers }
+        let function = number(of: call.function, call.definition, &outbox)
+        let numbers = (function, try number(of: call.options, &outbox))
+        last = (call, numbers)
+        return numbers
+    }
 
     /// - Parameter isInitializer: whether it is needed as long as the session lasts.
     mutating func number(
         of function: TaskFunction, _ definition: [UInt8], isInitializer: Bool = false,
         _ outbox: inout [ClientRequest]
     ) -> UInt32 {
+        last = nil
         defer { if isInitializer { functions.pin(function) } }
         if let known = functions.find(function, bytes: definition.count) { return known }
         outbox += functions.makeRoom().map { .forgetFunction($0) }

@@ -15,12 +15,17 @@ struct DirectCalls: ~Copyable {
     fileprivate struct Callee {
         var lastCall: UInt64 = 0
         var connection: DirectConnection?
+        /// Whether the call before the last one had ended when that was made.
+        var wasAlone = true
     }
 
     /// Whether the scheduler allows them, and is taking this client's records.
     var isPossible = false
     /// Whether the loop wakes by itself within `directReportDelay`.
     fileprivate(set) var isTicking = false
+    /// The last actor that this client has made. A call may carry its handle, which the scheduler has to
+    /// know.
+    var lastActor: UInt64 = 0
     fileprivate var hasNews = false
     /// A caller that always gets its answer without suspending would keep other Swift tasks from running.
     fileprivate var isYieldDue = false
@@ -33,8 +38,8 @@ struct DirectCalls: ~Copyable {
     fileprivate var poller: Poller?
 
     fileprivate func setReader(_ reader: DirectConnection.Reader, of connection: DirectConnection) {
-        guard let before = connection.call?.reader, !connection.isClosed else { return }
-        connection.call?.reader = reader
+        guard connection.call != nil, !connection.isClosed else { return }
+        let before = exchange(&connection.reader, with: reader)
         guard (before == .loop) != (reader == .loop) else { return }
         let descriptor = connection.socket.rawValue
         // If it fails, the answer is read when the call has timed out.
@@ -63,12 +68,18 @@ extension ClientSession.State {
         if direct.isPossible, !isStream, task.dependencies.isEmpty, case .bytes(let bytes) = task.arguments,
             bytes.count < Limits.inlineBytesMax
         {
-            if before.connection?.send(task, bytes) == true {
+            // The actor may also look for the effect of an earlier call of a service.
+            if accepted >= direct.lastActor, !calls.hasUnconfirmedChanges,
+                before.connection?.send(task, bytes) == true
+            {
                 (task.directFlags, direct.hasNews) = (Submission.isDirect, true)
                 entries[task.sequence]?.connection = before.connection
                 return true
             }
-            if entries[before.lastCall] == nil { task.directFlags = Submission.asksForDirect }
+            let isAlone = entries[before.lastCall] == nil
+            // After a series of calls, this one probably begins another.
+            if isAlone, before.wasAlone { task.directFlags = Submission.asksForDirect }
+            if isAlone != before.wasAlone { direct.callees[actor]?.wasAlone = isAlone }
         }
         before.connection?.hurry()
         return false
@@ -113,10 +124,10 @@ extension ClientSession {
     nonisolated(nonsending) func awaitDirectAnswer(to task: TaskID) async -> ReceivedOutcome? {
         let isCancelled = Task.isCancelled
         let socket = state.withLock { state -> PacketSocket? in
-            guard let connection = state.connection(of: task), connection.call?.wasAwaited == false else {
+            guard let connection = state.connection(of: task), !connection.wasAwaited else {
                 return nil
             }
-            connection.call?.wasAwaited = true
+            connection.wasAwaited = true
             let waits = !isCancelled && connection.lastRan < Limits.directWaitMax
             state.direct.setReader(waits ? .caller : .loop, of: connection)
             return waits ? connection.socket : nil
@@ -197,7 +208,7 @@ extension ClientSession {
                     outcomes.append(outcome)
                 }
                 if ends { state.direct.close(connection) }
-                if connection.call?.reader == .nobody { state.direct.setReader(.loop, of: connection) }
+                if connection.reader == .nobody { state.direct.setReader(.loop, of: connection) }
                 if connection.call != nil { isBusy = true }
             }
             (state.direct.isTicking, state.direct.isYieldDue) = (isBusy, isBusy)

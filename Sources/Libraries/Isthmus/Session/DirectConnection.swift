@@ -9,10 +9,6 @@ final class DirectConnection: @unchecked Sendable {
     struct Call {
         let assignment: Assignment
         let sentAt: Instant
-        /// Who notices the answer. While a caller does, the answer must not wake the client's loop too.
-        var reader = Reader.nobody
-        var wasAwaited = false
-        var isHurried = false
     }
 
     enum Reader { case nobody, caller, loop }
@@ -26,6 +22,9 @@ final class DirectConnection: @unchecked Sendable {
     let socket: PacketSocket
     let address: DirectAddress
     var call: Call?
+    /// Who notices its answer. While a caller does, the answer must not wake the client's loop too.
+    var reader = Reader.nobody
+    var wasAwaited = false
     /// Whether all earlier calls of this client have started.
     var isAllowed = false
     var isClosed = false
@@ -62,14 +61,13 @@ final class DirectConnection: @unchecked Sendable {
         writer.endRecord(body)
         guard socket.send(writer.bytes) else { return false }
         call = Call(assignment: assignment, sentAt: MonotonicClock.now)
+        wasAwaited = false
         return true
     }
 
     /// Another call goes through the scheduler, where it waits for the answer to the present one.
     func hurry() {
-        isAllowed = false
-        guard call?.isHurried == false else { return }
-        call?.isHurried = true
+        guard exchange(&isAllowed, with: false), call != nil else { return }
         // If it fails, the end of the connection is the answer.
         _ = socket.send([0])
     }

@@ -121,12 +121,31 @@ typedef struct {
       (type, value, traceback))                                                                          \
     X(void, PyErr_NormalizeException, (PyObject * *type, PyObject * *value, PyObject * *traceback),      \
       (type, value, traceback))                                                                          \
+    X(PyObject *, PyBool_FromLong, (long value), (value))                                                \
+    X(PyObject *, PyFloat_FromDouble, (double value), (value))                                           \
+    X(double, PyFloat_AsDouble, (PyObject * object), (object))                                           \
+    X(const char *, PyBytes_AsString, (PyObject * object), (object))                                     \
+    X(Py_ssize_t, PyObject_Size, (PyObject * object), (object))                                          \
+    X(PyObject *, PyList_New, (Py_ssize_t count), (count))                                               \
+    X(int, PyList_Append, (PyObject * list, PyObject *item), (list, item))                               \
+    X(PyObject *, PyList_GetItem, (PyObject * list, Py_ssize_t index), (list, index))                    \
+    X(PyObject *, PyDict_New, (void), ())                                                                \
+    X(int, PyDict_SetItem, (PyObject * dict, PyObject *key, PyObject *item), (dict, key, item))          \
+    X(int, PyDict_Next, (PyObject * dict, Py_ssize_t *position, PyObject **key, PyObject **item),        \
+      (dict, position, key, item))                                                                       \
+    X(void, PyErr_Clear, (void), ())                                                                     \
     X(PyObject *, PyErr_Occurred, (void), ())
+
+enum {
+    CPYTHON_INT, CPYTHON_FLOAT, CPYTHON_STR, CPYTHON_BYTES, CPYTHON_BOOL, CPYTHON_LIST, CPYTHON_DICT,
+    CPYTHON_NONE, CPYTHON_OTHER
+};
 
 #define CPYTHON_POINTER(result, name, parameters, arguments) result(*name) parameters;
 struct cpython_table {
     CPYTHON_FUNCTIONS(CPYTHON_POINTER)
     PyObject *none;
+    void *types[CPYTHON_NONE];
     PyObject **runtime_error;
 };
 #undef CPYTHON_POINTER
@@ -141,6 +160,13 @@ CPYTHON_FUNCTIONS(CPYTHON_WRAPPER)
 
 static inline PyObject *cpython_none(void) { return cpython_loaded.none; }
 static inline PyObject *cpython_runtime_error(void) { return *cpython_loaded.runtime_error; }
+
+// Which of the types above the object has exactly.
+static inline int cpython_kind(PyObject *object) {
+    for (int kind = 0; kind < CPYTHON_NONE; kind++)
+        if ((void *)object->ob_type == cpython_loaded.types[kind]) return kind;
+    return object == cpython_loaded.none ? CPYTHON_NONE : CPYTHON_OTHER;
+}
 
 // Loads a libpython with global symbols, which extension modules need, and fills the table.
 // Returns NULL, or what is wrong: a text that stays valid.

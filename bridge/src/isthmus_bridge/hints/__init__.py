@@ -9,10 +9,11 @@ import functools
 import weakref
 from collections.abc import Callable, Sequence
 from inspect import Parameter
+from types import FunctionType, MethodType
 from typing import Any, Final
 
 from isthmus_bridge.hints.builders import builder_of
-from isthmus_bridge.hints.forms import UNPACKED, resolve
+from isthmus_bridge.hints.forms import UNPACKED, Hint, resolve
 from isthmus_bridge.hints.limits import CACHED_MAX
 from isthmus_bridge.hints.misfits import Builder, Misfit, unchanged
 from isthmus_bridge.hints.record_builder import for_converter
@@ -23,6 +24,11 @@ __all__ = ["bind", "build"]
 
 #: The only key of a map that stands for a positional argument that is left out before one that is given.
 OMITTED: Final = "isthmus.default"
+_SCALARS: Final = (int, float, str, bool, bytes)
+
+#: Calls whose arguments need no building, by the ids of the function, of the class of `self` and of the types
+#: of the arguments. The values ensure that the first two still mean the same objects.
+_fitting: dict[tuple[int, ...], tuple[Callable[[], Any], type | None]] = {}
 
 
 def bind(
@@ -34,6 +40,14 @@ def bind(
     """
     if not args and not kwargs:
         return args, kwargs
+    plain, bound = (
+        (function.__func__, function.__self__) if type(function) is MethodType else (function, None)
+    )
+    key = None
+    if type(plain) is FunctionType and not kwargs and not isinstance(bound, type):
+        key = (id(plain), id(type(bound)), *map(id, map(type, args)))
+        if (known := _fitting.get(key)) and known[0]() is plain:
+            return args, kwargs
     found, given, owner = target(function)
     if found is None:
         return args, kwargs
@@ -44,7 +58,12 @@ def bind(
     except TypeError:
         # The metaclass has taken away the hash.
         plan = _plan(found, owner)
-    return (args, kwargs) if plan is None else plan.bind(given, args, kwargs)
+    built = (args, kwargs) if plan is None else plan.bind(given, args, kwargs)
+    if key is not None and found is plain and (plan is None or plan.fits(given, args)):
+        if len(_fitting) >= CACHED_MAX:
+            _fitting.clear()
+        _fitting[key] = weakref.ref(plain), owner
+    return built
 
 
 def build(hint: Any, value: Any, place: str) -> Any:
@@ -74,6 +93,8 @@ class _Plan:
         self.more = next((one for one in parameters if one.kind is one.VAR_POSITIONAL), None)
         self.more_named = next((one for one in parameters if one.kind is one.VAR_KEYWORD), None)
         self.builders: dict[str, tuple[Builder, str, bool]] = {}
+        #: For the parameters that have builders, the types of scalars that are exactly what the hint names.
+        self.scalars: dict[str, list[type]] = {}
 
     def builder(self, parameter: Parameter) -> tuple[Builder, str, bool]:
         """The builder, the place, and whether it is for all keywords together."""
@@ -86,8 +107,17 @@ class _Plan:
                 found = functools.partial(for_converter, builder_of(hint)), place, False
             else:
                 found = unchanged if hint is None else builder_of(hint), place, False
+                self.scalars[parameter.name] = [kind for kind in _SCALARS if hint in (None, Hint(kind))]
             self.builders[parameter.name] = found
         return found
+
+    def fits(self, given: int, args: Sequence[Any]) -> bool:
+        """Whether any arguments of the same types stay as they are."""
+        parameters = self.positional[given:]
+        return len(args) <= len(parameters) and all(
+            type(value) in self.scalars.get(one.name, ())
+            for one, value in zip(parameters, args, strict=False)
+        )
 
     def one(self, parameter: Parameter | None, value: Any, step: str = "") -> Any:
         if parameter is None or (value is None and parameter.default is None):

@@ -51,8 +51,10 @@ def call(function: Any, args: Sequence[Any], kwargs: dict[str, Any], owns_block:
 
 
 def _prepare(function: Any, owns_block: bool) -> Runner | None:
-    chain = scopes.present().chain()
     package = package_of(function)
+    if len(scopes.opened) == 1 and not scopes.ROOT.runner and package not in {"asyncio", "anyio"}:
+        return None
+    chain = scopes.present().chain()
     if package in {"asyncio", "anyio"} and getattr(function, "__name__", "") in _RUNS_A_LOOP:
         return None
     if owns_block and (runner := chain[0].runner):

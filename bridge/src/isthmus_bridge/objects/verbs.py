@@ -20,8 +20,10 @@ Context, resume, recover = blocks.Context, awaiting.resume, awaiting.recover
 
 def import_module(name: str) -> Any:
     """Import a module, also one that was written after the process has first looked at its folder."""
-    if name not in sys.modules:
+    if (known := sys.modules.get(name)) is None:
         importlib.invalidate_caches()
+    elif getattr(getattr(known, "__spec__", None), "_initializing", True) is False:
+        return known
     return importlib.import_module(name)
 
 

@@ -87,10 +87,10 @@ class Answers:
         line = self._unanswered.get(future.sequence)
         if line is None or records.unpack_ran(line.buffer)[0] > limits.AWAIT_SECONDS * 1e6 / 2:
             return
-        end = _monotonic() + limits.AWAIT_SECONDS
-        while line.call is future and line.watched != future.sequence and _monotonic() < end:
-            # This comes first, so that a loop of calls lets other coroutines run.
-            yield
+        # This comes first, so that a loop of calls lets other coroutines run.
+        yield
+        if line.call is future and line.watched != future.sequence:
+            line.await_input(limits.AWAIT_SECONDS)
             self._read(line, future, 0.0)
 
     def _read(self, line: Line, future: Future[Any], seconds: float) -> None:

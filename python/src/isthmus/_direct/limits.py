@@ -10,8 +10,8 @@ from .._base.limits import INLINE_BYTES_MAX
 REPORT_SECONDS: Final = 5e-3
 #: How long a thread waits on the connection alone: twice the time in which a healthy executor answers.
 READ_SECONDS: Final = 10e-3
-#: How long a coroutine looks for its answer between the turns of its event loop. To get the answer from the
-#: background thread costs about as much cpu time.
+#: How long a coroutine holds up its event loop for the answer of an actor whose calls are shorter. To get the
+#: answer from the background thread would keep the loop busy for about as long.
 AWAIT_SECONDS: Final = 200e-6
 #: An executor that is silent for this long is stopped or stuck, and its worker has to time the call.
 SILENCE_SECONDS: Final = 1.0

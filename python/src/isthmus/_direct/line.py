@@ -81,6 +81,14 @@ class Line:
             return False
         return True
 
+    def await_input(self, seconds: float) -> None:
+        """Wait for less than the millisecond to which `poll` rounds. It needs no lock, and may return early."""
+        try:
+            select.select((self._socket,), (), (), seconds)
+        except (OSError, ValueError) as error:
+            # Another thread has closed the line, or its descriptor is too high for `select`.
+            _raise_unless_of_system(error)
+
     def receive(self, sequence: int) -> bool:
         """Read the answer to this call into the empty buffer. Returns false if it may still come."""
         try:

@@ -30,7 +30,7 @@ class DirectAnswers(Protocol):
         """A wait begins. If it is for a direct call, wait a moment for that. Returns true if it is over."""
 
     def turns(self, future: Any) -> Iterator[None]:
-        """Yield to the event loop for a moment, until a short direct call is answered."""
+        """Yield to the event loop once, and then wait a moment for the answer to a short direct call."""
 
     def watch_needed(self) -> None:
         """Records are about to be sent. Watch the calls whose answers the scheduler needs for them."""

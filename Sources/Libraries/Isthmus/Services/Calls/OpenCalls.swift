@@ -45,6 +45,8 @@ struct OpenCalls: ~Copyable {
     fileprivate var answered: UInt64 = 0
     fileprivate var open: [UInt64: OpenCall] = [:]
 
+    var hasUnconfirmedChanges: Bool { open.values.contains { $0.kind == .change } }
+
     /// What a new scheduler has to get again. Calls after `written` are still in the outbox.
     func repeated(upTo written: UInt64) -> [ClientRequest] {
         open.filter { $0.key <= written }.sorted { $0.key < $1.key }.flatMap { _, open in
@@ -148,8 +150,7 @@ extension ClientSession {
     var closingPatience: Interval {
         state.withLock { state in
             if state.calls.open.isEmpty { return .milliseconds(0) }
-            let hasChanges = state.calls.open.values.contains { $0.kind == .change }
-            return hasChanges ? Limits.confirmationTimeout : Limits.closeTimeout
+            return state.calls.hasUnconfirmedChanges ? Limits.confirmationTimeout : Limits.closeTimeout
         }
     }
 }

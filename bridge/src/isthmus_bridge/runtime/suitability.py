@@ -1,0 +1,51 @@
+"""Whether this Python can run tasks."""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import re
+import sys
+
+VERSIONS = ((3, 10), (3, 14))
+"""The oldest and newest supported versions of Python."""
+
+
+def unsupported_reason() -> str:
+    """The reason why this environment cannot run tasks; empty if it can."""
+    if not os.path.exists(sys.executable):
+        return f"{sys.executable} was removed, so tasks would get the packages of another environment"
+    version = sys.version_info[:2]
+    if not VERSIONS[0] <= version <= VERSIONS[1]:
+        return (
+            f"{sys.executable} is Python {version[0]}.{version[1]}: an executor hosts 3.10 to 3.14. "
+            f"Choose another one with --python"
+        )
+    if not getattr(sys, "_is_gil_enabled", lambda: True)():
+        return f"{sys.executable} is a free-threaded build, which is not supported: choose one with a GIL"
+    try:
+        cloudpickle_version()
+    except Exception as error:
+        return (
+            f"cloudpickle cannot be imported by {sys.executable} ({error}). "
+            f"Install it: {sys.executable} -m pip install cloudpickle"
+        )
+    return ""
+
+
+def cloudpickle_version() -> str:
+    """Read the installed version without the slow import, because most executors never pickle by value."""
+    spec = importlib.util.find_spec("cloudpickle")
+    if spec is None:
+        raise ModuleNotFoundError("No module named 'cloudpickle'")
+    try:
+        with open(spec.origin or "", encoding="utf-8") as file:
+            source = file.read()
+        found = re.search(r"""^__version__ = ["']([^"']+)["']""", source, re.MULTILINE)
+    except (OSError, ValueError):
+        found = None
+    if found:
+        return found[1]
+    import cloudpickle
+
+    return str(cloudpickle.__version__)
