@@ -1,12 +1,13 @@
 """`python -m benchmarks.actors`: actors, streams and coroutines beside Ray, on two slots.
 
-The peers take turns, because the speed of a machine changes. Both stay up meanwhile, and are warm.
+The peers take turns, because the speed of a machine changes. Both engines stay up meanwhile, and are warm.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
+import contextlib
 import resource
 import statistics
 import time
@@ -16,23 +17,27 @@ from typing import Any
 import isthmus
 from isthmus_bridge.backends import ray_local
 
+from . import floor
 from .rows import Row
 
 ray_local.require_token()
 ray_local.confine()
 
 import ray  # noqa: E402 - it reads the environment when it is imported
+from ray.dag import InputNode  # noqa: E402
 
 TURNS = 5
 COROUTINES = 10_000
+#: The first calls of a new graph or process are slower, so they are not timed.
+WARM_UP_CALLS = 200
 
 
 class Counter:
     def __init__(self) -> None:
         self.count = 0
 
-    def add(self) -> int:
-        self.count += 1
+    def add(self, step: int = 1) -> int:
+        self.count += step
         return self.count
 
 
@@ -65,6 +70,44 @@ def compare(what: str, *peers: tuple[Callable[[int], object], int]) -> None:
     Row(what, ours, "µs", "Ray", theirs).report()
 
 
+@contextlib.contextmanager
+def compiled_graph(actor: Any) -> Iterator[Callable[[], Any]]:
+    """Its actor spins while it waits for a call, so a graph must not outlast its turn."""
+    with InputNode() as step:
+        graph = actor.add.bind(step).experimental_compile()
+    try:
+        yield lambda: graph.execute(1).get()
+    finally:
+        graph.teardown()
+
+
+def microseconds(add: Callable[[], Any], count: int) -> float:
+    """The time of one call of a counter."""
+    before = max(add() for _ in range(WARM_UP_CALLS))
+    start = time.perf_counter()
+    answers = [add() for _ in range(count)]
+    took = time.perf_counter() - start
+    assert answers[-1] == before + count
+    return 1e6 * took / count
+
+
+def measure_lone_calls(ours: Any, theirs: Any) -> None:
+    turns = []
+    for _ in range(TURNS):
+        turn = [
+            microseconds(lambda: ours.add().result(), 2_000),
+            microseconds(lambda: ray.get(theirs.add.remote()), 500),
+        ]
+        with compiled_graph(theirs) as add:
+            turn.append(microseconds(add, 2_000))
+        with floor.counter() as add:
+            turn.append(microseconds(add, 10_000))
+        turns.append(turn)
+    own, *others = map(statistics.median, zip(*turns, strict=True))
+    for peer, figure in zip(("Ray", "Ray's compiled graph", "the floor"), others, strict=True):
+        Row("calls of an actor, one at a time", own, "µs", peer, figure).report()
+
+
 def measure_calls(client: isthmus.Client) -> None:
     ours: Any = client.actor(Counter)
     theirs: Any = ray.remote(Counter).remote()
@@ -73,11 +116,7 @@ def measure_calls(client: isthmus.Client) -> None:
         (lambda count: client.gather([ours.add() for _ in range(count)]), 20_000),
         (lambda count: ray.get([theirs.add.remote() for _ in range(count)]), 3_000),
     )
-    compare(
-        "calls of an actor, one at a time",
-        (lambda count: [ours.add().result() for _ in range(count)], 2_000),
-        (lambda count: [ray.get(theirs.add.remote()) for _ in range(count)], 500),
-    )
+    measure_lone_calls(ours, theirs)
     ray.kill(theirs)
 
 
