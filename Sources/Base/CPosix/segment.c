@@ -39,6 +39,13 @@ enum {
     TWO_THREADS_MIN = 32 << 20,
     /// How many huge pages the second thread is ahead of a value that arrives, so that the two do not meet.
     PAGES_AHEAD = 4,
+    /// On some processors of AMD, the system copies five times slower if the target lies less than
+    /// SLOW_DISTANCE bytes after the source, each counted from the start of its SMALL_PAGE. A large Swift
+    /// array begins at byte 48 of a page, and its elements usually go to byte 64.
+    SLOW_DISTANCE = 32,
+    SMALL_PAGE = 4096,
+    /// Such bytes pass through a buffer of this size, which stays in the cache.
+    BUFFERED_STEP = 64 << 10,
 };
 
 static rlim_t limit_of(int resource) {
@@ -126,11 +133,31 @@ static void make_huge(int file, size_t position, size_t count) {
     munmap(mapping, end);
 }
 
+/// Like pwrite, but avoids the slow copy that SLOW_DISTANCE describes.
+static ssize_t write_at(int file, const char *bytes, size_t count, size_t position) {
+    size_t distance = (position - (uintptr_t)bytes) % SMALL_PAGE;
+    bool is_slow = distance > 0 && distance < SLOW_DISTANCE && count > BUFFERED_STEP;
+    char *memory = is_slow ? malloc(BUFFERED_STEP + SMALL_PAGE) : NULL;
+    if (!memory) return pwrite(file, bytes, count, (off_t)position);
+    char *buffer = memory + (position + SMALL_PAGE / 2 - (uintptr_t)memory) % SMALL_PAGE;
+    size_t done = 0;
+    while (done < count) {
+        size_t step = count - done < BUFFERED_STEP ? count - done : BUFFERED_STEP;
+        ssize_t written = pwrite(file, memcpy(buffer, bytes + done, step), step, (off_t)(position + done));
+        if (written < 0) break;
+        done += (size_t)written;
+    }
+    int error = errno;
+    free(memory);
+    errno = error;
+    return done > 0 ? (ssize_t)done : -1;
+}
+
 int cposix_segment_write(int descriptor, const void *bytes, size_t count, size_t position) {
     for (size_t done = 0; done < count;) {
         size_t step = count - done < FILL_STEP ? count - done : FILL_STEP;
         make_huge(descriptor, position + done, step);
-        ssize_t written = pwrite(descriptor, (const char *)bytes + done, step, (off_t)(position + done));
+        ssize_t written = write_at(descriptor, (const char *)bytes + done, step, position + done);
         if (written < 0 && errno != EINTR) return -1;
         if (written > 0) done += (size_t)written;
     }

@@ -24,7 +24,10 @@ extension NDArray {
         fileprivate init(_ buffer: NeutralBuffer) {
             // Received bytes and those of a shared array never move. Those of a short `Data` do.
             let fixed: NeutralBuffer =
-                if case .view(is ReceivedBytes, _) = buffer { buffer } else { .array(buffer.array) }
+                switch buffer {
+                case .view(is ReceivedBytes, _), .view(is any AnyElementBytes, _): buffer
+                default: .array(buffer.array)
+                }
             owner = Owner(fixed)
             unsafe memory = fixed.withBytes { bytes in unsafe bytes.withUnsafeBytes { unsafe $0 } }
         }

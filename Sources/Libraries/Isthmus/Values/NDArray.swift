@@ -18,7 +18,7 @@ public struct NDArray: Codable, Hashable, Sendable {
     /// The length of each dimension.
     public var shape: [Int] { array.shape }
     /// The elements in C order.
-    public var bytes: [UInt8] { array.buffer.array }
+    public var bytes: [UInt8] { array.copiedBytes }
     /// The elements in C order. Unlike `bytes`, this does not copy a large array that was received. The
     /// memory may not be aligned for the elements.
     public var data: Data { array.buffer.data }
@@ -30,7 +30,9 @@ public struct NDArray: Codable, Hashable, Sendable {
     public init<Element: FixedWidthInteger & BitwiseCopyable>(
         _ elements: [Element], shape: [Int]? = nil
     ) throws(NDArrayError) {
-        do { array = try NeutralArray(elements, shape: shape) } catch { throw NDArrayError(error) }
+        array = try .sharing(elements, shape: shape) { elements, shape throws(NeutralError) in
+            try NeutralArray(elements, shape: shape)
+        }
     }
 
     /// - Parameter shape: the length of each dimension; nil: one dimension.
@@ -38,7 +40,9 @@ public struct NDArray: Codable, Hashable, Sendable {
     public init<Element: BinaryFloatingPoint & BitwiseCopyable>(
         _ elements: [Element], shape: [Int]? = nil
     ) throws(NDArrayError) {
-        do { array = try NeutralArray(elements, shape: shape) } catch { throw NDArrayError(error) }
+        array = try .sharing(elements, shape: shape) { elements, shape throws(NeutralError) in
+            try NeutralArray(elements, shape: shape)
+        }
     }
 
     /// - Throws: `NDArrayError` if the number of bytes does not match dtype and shape.

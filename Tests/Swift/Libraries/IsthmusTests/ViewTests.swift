@@ -56,6 +56,34 @@ import Testing
         #expect(try NDArray([Double]()).view(as: Double.self).isEmpty)
     }
 
+    @Test func `A large array shares the program's elements, and does not see later writes`() async throws {
+        var numbers = (0..<1 << 18).map(Int32.init)
+        let array = try NDArray(numbers, shape: [2, 1 << 17])
+        let start = try array.withSpan(as: Int32.self) {
+            unsafe $0.withUnsafeBytes { Int(bitPattern: $0.baseAddress) }
+        }
+        let own = unsafe numbers.withUnsafeBytes { Int(bitPattern: $0.baseAddress) }
+        #expect(start == own)
+        numbers[1] = -1
+        #expect(try array.view(as: Int32.self)[1] == 1)
+        #expect(array.dtype == "<i4" && array.bytes[4..<9] == [1, 0, 0, 0, 2])
+        let back = try await SharedCluster.client.submit(.python("numpy:copy"), array, as: NDArray.self).value
+        #expect(back == array && back.hashValue == array.hashValue)
+        #expect(throws: NDArrayError.self) { try NDArray(numbers, shape: [3]) }
+    }
+
+    /// The elements go to byte 64 of a segment, and are copied in another way from shortly before that.
+    @Test(arguments: [32, 33, 48, 63, 64])
+    func `An array arrives unchanged from any place in a page`(place: Int) async throws {
+        let address = unsafe Self.data.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
+            Int(bitPattern: bytes.baseAddress)
+        }
+        let data = Self.data[((place - address) & 4_095)...]
+        let array = try NDArray(dtype: "|u1", shape: [data.count], data: data)
+        let back = try await SharedCluster.client.submit(.swift("echo"), array, as: NDArray.self).value
+        #expect(back.data == data)
+    }
+
     @Test func `Slices and large elements of a map arrive unchanged`() async throws {
         let client = try await SharedCluster.client
         let inputs = [Self.data[3...], Data(), Self.data[7..<9]] + (1...6).map { Data([$0]) }
