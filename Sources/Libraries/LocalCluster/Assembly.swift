@@ -42,8 +42,10 @@ package struct Assembly {
         with worker: WorkerOptions, chunkPort: UInt16? = nil, isEmbedded: Bool, own: BuiltInExecutor? = nil
     ) async throws {
         let inproc = "inproc://scheduler"
+        // The link names code that executors will load, so nobody else may have access to its directory.
+        let library = isEmbedded ? ClusterPlaces.takeLibrary(in: try scheduler.makeDirectory()) : nil
         var workerConfiguration = try worker.configuration(
-            scheduler: inproc, name: scheduler.clusterName, own: own)
+            scheduler: inproc, name: scheduler.clusterName, own: own, library: library)
         let scaledMax = parts.scaledWorkersMax
         if scaledMax != nil { workerConfiguration.slots = max(worker.slots ?? 1, 1) }
         // Then others will join, one after the other.

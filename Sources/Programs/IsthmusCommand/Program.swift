@@ -5,7 +5,19 @@ internal import TaskModel
 
 @main
 enum Program {
-    static func main() async { await CommandRunner<Verbs>.run() }
+    static func main() async {
+        if CommandLine.arguments.dropFirst().starts(with: ["up", "--embedded"]) {
+            await CommandRunner<OnlyUp>.run()
+        } else {
+            await CommandRunner<Verbs>.run()
+        }
+    }
+}
+
+/// The parser takes milliseconds to look at all subcommands, and a client would wait for that.
+struct OnlyUp: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "isthmus", version: "isthmus \(ProductVersion.text)", subcommands: [Up.self])
 }
 
 /// The program itself, without a subcommand.

@@ -70,8 +70,10 @@ package struct WorkerConfiguration: Sendable {
 
     /// Queries the `python` of the environment now instead of when the worker starts. Callers that start
     /// other services first find out early whether it can be used.
-    package mutating func askPython() throws(WorkerError) {
-        if let python { library = try PythonEnvironment.probe(python).library }
+    /// - Parameter known: its libpython, as told by a client that runs in this Python.
+    package mutating func askPython(unless known: String?) throws(WorkerError) {
+        guard let python else { return }
+        library = if let known { known } else { try PythonEnvironment.probe(python).library }
     }
 
     package init(

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import subprocess
 import sys
+import sysconfig
 import textwrap
+from pathlib import Path
 
 #: They take long to import, and a cluster can start without them.
-FOR_A_SESSION = ["asyncio", "isthmus._engine.engine", "isthmus._graph", "isthmus._map", "isthmus._submitter"]
-FOR_FEATURES = ["difflib", "html", "isthmus._services"]
+FOR_A_SESSION = ["isthmus._engine.engine", "isthmus._graph", "isthmus._map", "isthmus._submitter"]
+FOR_FEATURES = ["asyncio", "difflib", "html", "isthmus._services"]
 
 #: Calls `during_import` of the program when the first client begins to import the engine.
 HOOK = """
@@ -42,6 +44,35 @@ def test_a_cluster_starts_before_the_engine_is_imported_and_features_wait_for_th
         print([name for name in {FOR_A_SESSION + FOR_FEATURES} if name in sys.modules])
     """
     assert printed(script) == ["[]", "1", str(FOR_A_SESSION)]
+
+
+def test_a_python_is_asked_for_its_library_only_if_it_is_not_the_running_one(tmp_path: Path) -> None:
+    script = f"""
+        import os, sys, venv
+        from pathlib import Path
+        from isthmus import Client, ClusterError
+        folder = Path({str(tmp_path)!r})
+        venv.create(folder, symlinks=True)
+        (packages,) = folder.glob("lib/*/site-packages")
+        note = f"import sys; sys.flags.isolated and open({{str(folder / 'asked')!r}}, 'w').close()"
+        (packages / "note.pth").write_text("\\n".join([*sys.path, note]))
+        sys.executable = str(folder / "bin/python")
+        commands = set()
+        for python in (None, sys.executable):
+            with Client(slots=1, python=python) as client:
+                commands.add(client.submit(Path("/proc/self/cmdline").read_text).result(40))
+            print((folder / "asked").exists(), len(commands))
+        os.remove(sys.executable)
+        os.symlink("/bin/true", sys.executable)
+        try:
+            Client(slots=1)
+        except ClusterError as error:
+            print("does not answer like CPython" in str(error))
+    """
+    # Some builds, such as those of conda, name a static library.
+    library = "/".join(sysconfig.get_config_vars("LIBDIR", "INSTSONAME"))
+    is_known = ".so" in library and Path(library).exists()
+    assert printed(script) == [f"{not is_known} 1", "True 1", "True"]
 
 
 def test_an_interrupt_while_the_engine_is_imported_stops_the_cluster() -> None:

@@ -225,9 +225,10 @@ package struct WorkerOptions: ParsableArguments {
     }
 
     /// - Parameter own: nil if executor and bridge are those of an installation.
-    package func configuration(scheduler: String, name: String, own: BuiltInExecutor? = nil) throws
-        -> WorkerConfiguration
-    {
+    /// - Parameter library: the libpython of the chosen Python, if it is known.
+    package func configuration(
+        scheduler: String, name: String, own: BuiltInExecutor? = nil, library: String? = nil
+    ) throws -> WorkerConfiguration {
         let interpreter = try python.choose()
         let place =
             try own.map { (executor: $0.command[0], bridge: $0.bridge) }
@@ -272,7 +273,7 @@ package struct WorkerOptions: ParsableArguments {
         if let gpus = gpus ?? counted { configuration.devices = try Self.devices(gpus) }
         // Check the Python now, before other services are started.
         do throws(WorkerError) {
-            try configuration.askPython()
+            try configuration.askPython(unless: library)
         } catch {
             throw CommandFailure("\(error)")
         }

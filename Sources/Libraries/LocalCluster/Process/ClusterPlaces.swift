@@ -6,6 +6,17 @@ package enum ClusterPlaces {
     /// The directory that `isthmus up` uses without `--directory`.
     package static var defaultDirectory: String { ClusterFolder.path + "/default" }
 
+    /// The libpython that a client has linked into the directory of its embedded cluster. The link is
+    /// removed, because it holds only for this start.
+    static func takeLibrary(in directory: String) -> String? {
+        let link = directory + "/libpython"
+        guard let library = try? FileManager.default.destinationOfSymbolicLink(atPath: link) else {
+            return nil
+        }
+        removeFile(link)
+        return library
+    }
+
     package static func controlSocket(in directory: String) -> String { directory + "/control.sock" }
     package static func schedulerAddress(in directory: String) -> String {
         "ipc://\(directory)/scheduler.ipc"

@@ -32,6 +32,7 @@ from .._base import limits
 from .._base.folder import working_directory
 from .._hyperlink import Hyperlink
 from ..errors import ClusterError
+from . import libpython
 from .hosted import repeat_warnings
 
 _LOG_TAIL_BYTES: Final = 4_000
@@ -209,6 +210,8 @@ class Cluster:
         if slots is not None:
             command += ["--slots", str(slots)]
         command += ["--python", os.fspath(python) if python is not None else sys.executable]
+        if python is None:
+            libpython.link_into(self.directory)
         if autoscale is not None:
             command += ["--autoscale", f"{autoscale[0]}:{autoscale[1]}"]
         if on is not None:

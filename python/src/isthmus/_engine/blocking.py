@@ -12,12 +12,11 @@ idle although tasks that it submitted are unfinished.
 
 from __future__ import annotations
 
-import asyncio
 import math
 import threading
 import time
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from isthmus_bridge import cancellation
 from isthmus_bridge.runtime import guests, task_end
@@ -31,6 +30,9 @@ from .inner import InnerTasks
 from .lead import Lead
 from .subtasks import Attempt, Canceller, SubTasks, current_attempt
 from .waiting import Condition
+
+if TYPE_CHECKING:
+    import asyncio
 
 
 class Reporter(Canceller, Protocol):

@@ -7,7 +7,6 @@ thread, never inside `submit` or `result`, whose caller may hold a lock of its o
 
 from __future__ import annotations
 
-import asyncio
 import atexit
 import logging
 import math
@@ -229,7 +228,7 @@ class Engine:
         """See `Owner`."""
         return waiters if self.blocked is None else Waiters(waiters, self.blocked)
 
-    def noted_await(self, loop: asyncio.AbstractEventLoop) -> AsyncWait | None:
+    def noted_await(self, loop: Any) -> AsyncWait | None:
         """See `Owner`."""
         return None if self.blocked is None else AsyncWait(self.blocked, loop)
 

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
+import sys
 import weakref
 from collections.abc import Callable
 from typing import Any
 
-#: The event loop of this thread, or None.
-running_loop = asyncio._get_running_loop
+
+def running_loop() -> object:
+    """The event loop of this thread, or None. A program without one is spared the import of asyncio."""
+    # Another thread may be in the middle of that import.
+    find = getattr(sys.modules.get("asyncio.events"), "_get_running_loop", None)
+    return None if find is None else find()
 
 
 class Condition:
@@ -24,6 +28,8 @@ class CancellationCheck:
     __slots__ = ("_before", "task")
 
     def __init__(self) -> None:
+        import asyncio
+
         self.task: Any = None
         task: Any = asyncio.current_task()
         # Before Python 3.11, Ctrl-C raises KeyboardInterrupt in an event loop too.
@@ -36,6 +42,8 @@ class CancellationCheck:
     def raise_if_cancelled(self) -> None:
         """Raise `CancelledError` if the task was cancelled, as its next `await` would."""
         if self.task is not None and self.task.cancelling() > self._before:
+            import asyncio
+
             _notified.add(self.task)
             raise asyncio.CancelledError
 
