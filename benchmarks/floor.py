@@ -19,7 +19,7 @@ def counter() -> Iterator[Callable[[], Any]]:
     """A function that adds one to a count in another process, and returns the count."""
     near, far = socket.socketpair()
     with far:
-        server = subprocess.Popen([sys.executable, "-I", __file__], stdin=far)
+        server = subprocess.Popen([sys.executable, "-I", __file__], stdin=far.fileno())
 
     def add() -> Any:
         near.sendall(pickle.dumps(("add", 1)))
