@@ -67,6 +67,7 @@ def test_tables_are_sliced_and_an_input_may_reuse_its_buffer(client):
             yield buffer
 
     assert list(map_batches(Scale, refilled([0]), actors=1)) == [[0], [1], [2], [3]]
+    assert list(map_batches(Scale, refilled(np.zeros(1)), actors=1)) == [[0], [1], [2], [3]]
     assert list(map_batches(Scale, [], batch_size=2, actors=1)) == []
 
 
@@ -88,6 +89,20 @@ def test_a_batch_does_not_come_back(client, monkeypatch):
     batches = (np.ones(size, np.uint8) for size in sizes)
     assert list(map_batches(lambda: doubled, batches, client=client)) == [2 * size for size in sizes]
     assert 0 < sum(received) < min(sizes)
+
+
+def test_an_array_arrives_as_it_does_through_put(client, tmp_path):
+    def described(batch):
+        return type(batch), batch.dtype, batch.strides, batch.flags.writeable, batch.tobytes()
+
+    batches = []
+    for rows in (2, 10_000):
+        plain = np.arange(2.0 * rows).reshape(rows, 2)
+        mapped = np.memmap(tmp_path / str(rows), float, "w+", shape=plain.shape)
+        batches += [plain, plain.T, plain[:, 0], plain.astype(">i4"), np.frombuffer(plain.tobytes())]
+        batches += [mapped, np.asarray(mapped)]
+    expected = [client.submit(described, client.put(batch)).result() for batch in batches]
+    assert list(map_batches(lambda: described, batches, actors=1, client=client)) == expected
 
 
 def test_a_batch_may_contain_futures(client):

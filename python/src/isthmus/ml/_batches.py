@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import inspect
 import itertools
+import sys
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -32,6 +33,8 @@ READ_AHEAD_PER_ACTOR: Final = 8
 LOSSES_MAX: Final = 3
 #: Each actor is a process, and takes some of the client's sets of options.
 ACTORS_MAX: Final = 1_024
+#: A smaller array travels with its call, which saves a task. Larger ones are put into shared memory instead.
+CARRIED_BYTES_MAX: Final = 1 << 20
 
 
 def map_batches(
@@ -108,6 +111,17 @@ def _compact(rows: Any) -> Any:
     return rows.clone() if hasattr(rows, "untyped_storage") else rows
 
 
+def _is_small_array(batch: Any) -> bool:
+    """Whether it is a small NumPy array whose copy is like it in all ways, and shares nothing with it."""
+    return (
+        type(batch) is getattr(sys.modules.get("numpy"), "ndarray", None)
+        and batch.nbytes < CARRIED_BYTES_MAX
+        and batch.dtype.kind in "biufc"
+        and batch.dtype.metadata is None
+        and batch.flags.carray
+    )
+
+
 def _lists(items: Iterator[Any], size: int) -> Iterator[list[Any]]:
     while True:
         batch: list[Any] = []
@@ -145,8 +159,8 @@ class BatchModel:
 
 @dataclass(eq=False)
 class _Batch:
-    #: It is kept in the cluster until its result is here.
-    value: Future[Any]
+    #: A future or a copy, which is kept until its result is here.
+    value: Any
     call: Future[Any] | None = None
     #: Whether the call has ended for good.
     is_done: bool = False
@@ -190,7 +204,7 @@ class _Inference:
                     yield from self._take_first()
                 elif has_more and len(pending) < most * READ_AHEAD_PER_ACTOR:
                     try:
-                        pending.append(_Batch(self._put(next(batches))))
+                        pending.append(_Batch(self._keep(next(batches))))
                     except Exception as error:
                         # It is raised after the earlier results.
                         has_more, failure = False, None if isinstance(error, StopIteration) else error
@@ -204,6 +218,13 @@ class _Inference:
             dismiss(self._client, [member.actor for member in self._members], calls)
         if failure is not None:
             raise failure
+
+    def _keep(self, batch: Any) -> Any:
+        """The batch as it is now, because the input may reuse its buffer."""
+        # Over a network, `put` lets a batch travel while the actors are still busy.
+        if _is_small_array(batch) and self._client.address.startswith("ipc://"):
+            return batch.copy()
+        return self._put(batch)
 
     def _default_size(self) -> int:
         slots = known_slots(self._view) or capacity(self._client)
