@@ -5,7 +5,6 @@ package import TaskModel
 /// A connected Unix socket that keeps the bounds of its messages. Only `awaitInput` blocks.
 package final class PacketSocket: Sendable {
     private let descriptor: FileDescriptor
-    private let spin = BriefSpin()
 
     /// Throws unless the other end belongs to the user of this process.
     package init(_ descriptor: consuming FileDescriptor) throws(PosixError) {
@@ -52,6 +51,6 @@ package final class PacketSocket: Sendable {
 
     /// Blocks until there is a message or the time is over. A signal ends the wait early.
     package func awaitInput(atMost time: Interval) {
-        if spin.input(at: rawValue) == nil { cposix_await_input(rawValue, time.nanoseconds) }
+        cposix_await_input(rawValue, time.nanoseconds)
     }
 }

@@ -54,6 +54,20 @@ package struct Poller: ~Copyable {
         _ = try checked("epoll_ctl(remove)", cposix_epoll_remove(descriptor.rawValue, watched))
     }
 
+    /// Blocks until a descriptor of the poller with this `rawValue` is ready, or a signal arrives. It needs
+    /// no access to the poller, so no lock has to be held meanwhile.
+    /// - Returns: its token if exactly one is ready.
+    package static func awaitOne(of poller: Int32) -> UInt64? {
+        var found = (cposix_ready(), cposix_ready())
+        // Safe: a pair is laid out like an array, and outlives the call.
+        let count = unsafe withUnsafeMutablePointer(to: &found) {
+            unsafe $0.withMemoryRebound(to: cposix_ready.self, capacity: 2) {
+                unsafe cposix_epoll_wait(poller, $0, 2, -1)
+            }
+        }
+        return count == 1 ? found.0.token : nil
+    }
+
     /// Waits until a descriptor is ready or the deadline has passed. It does not wait if the deadline is in
     /// the past. Returns at most 64 ready descriptors. A signal ends the wait early.
     package mutating func wait(until deadline: Instant, now: Instant) throws(PosixError) -> [Ready] {

@@ -25,7 +25,7 @@ final class DirectCalls: @unchecked Sendable {
 extension ExecutorChannel {
     /// Without descriptors for it, the actor gets all its calls through the scheduler.
     func listenForDirectCalls(to host: AttemptID, _ state: inout State) {
-        guard let listener = try? DirectListener(host: host),
+        guard let listener = try? DirectListener(host: host, worker: socket.rawValue),
             (try? socket.addInput(listener.descriptor)) != nil
         else { return }
         state.direct = DirectCalls(listener)
@@ -42,18 +42,13 @@ extension ExecutorChannel {
         state.direct = nil
     }
 
-    /// Blocks the runner until the worker has sent something, or `direct` is readable.
-    func awaitInput(or direct: Int32) -> (Bool, Bool) {
-        spin.input(at: socket.rawValue, or: direct) ?? pollInput(socket.rawValue, direct, waits: true)
-    }
-
     /// Takes a call if it can start at once, and returns those that cannot.
     /// - Parameter isRunner: whether the runner calls this between two guests. It leaves further calls
     ///   unread, because it is likely to be back in a moment.
-    func serveDirectCalls(_ state: inout State, isRunner: Bool) {
+    func serveDirectCalls(_ state: inout State, isRunner: Bool, ready: UInt64? = nil) {
         guard let direct = state.direct else { return }
         let listener = direct.listener
-        listener.poll { message, caller in
+        listener.poll(ready) { message, caller in
             guard case .call(let attempt) = message else {
                 if direct.unannounced?.caller === caller { announceDirectCall(&state) }
                 return true

@@ -22,7 +22,8 @@ final class DirectListener: @unchecked Sendable {
         case hurry
     }
 
-    private static let listenerToken = UInt64.max
+    static let workerToken = UInt64.max
+    private static let listenerToken = UInt64.max - 1
 
     let address: DirectAddress
     /// The session of the worker, as the scheduler knows it.
@@ -37,7 +38,8 @@ final class DirectListener: @unchecked Sendable {
     private var connections: [Connection?] = []
     private var buffer = [UInt8](repeating: 0, count: Limits.directMessageBytesMax)
 
-    init(host: AttemptID) throws(PosixError) {
+    /// - Parameter worker: its socket, so that the runner waits for all input with one system call.
+    init(host: AttemptID, worker: Int32) throws(PosixError) {
         func randomDigits() -> [UInt8] {
             let digits = Array("0123456789abcdef".utf8)
             return (0..<DirectAddress.partBytes).map { _ in digits[Int(randomUInt64() % 16)] }
@@ -46,16 +48,22 @@ final class DirectListener: @unchecked Sendable {
         let listener = try UnixListener(abstractName: address.abstractName, backlog: 64, hasPackets: true)
         let poller = try Poller()
         try poller.watch(listener.rawValue, token: Self.listenerToken)
+        try poller.watch(worker, token: Self.workerToken)
         (self.host, self.address) = (host, address)
         self.listener = consume listener
         self.poller = poller
     }
 
-    /// Readable while `poll` has something to do.
+    /// Readable while `poll` has something to do, or the worker has sent something.
     var descriptor: Int32 { poller.rawValue }
 
     /// Passes on the messages that have arrived, until `take` returns false.
-    func poll(_ take: (Message, Connection) -> Bool) {
+    /// - Parameter known: the only token that is ready, if the caller has just found that out.
+    func poll(_ known: UInt64?, _ take: (Message, Connection) -> Bool) {
+        if let known {
+            _ = handle(known, take)
+            return
+        }
         guard !isBroken, let ready = try? poller.wait(until: .origin, now: .origin) else {
             isBroken = true
             return
@@ -63,13 +71,16 @@ final class DirectListener: @unchecked Sendable {
         // The poller keeps its order, so the first caller would always win.
         let first = ready.count > 1 ? Int.random(in: ready.indices) : 0
         for position in ready.indices {
-            let token = ready[(first + position) % ready.count].token
-            if token == Self.listenerToken {
-                accept()
-            } else if let connection = connections[Int(token)], let message = receive(from: connection) {
-                guard take(message, connection) else { return }
-            }
+            guard handle(ready[(first + position) % ready.count].token, take) else { return }
         }
+    }
+
+    private func handle(_ token: UInt64, _ take: (Message, Connection) -> Bool) -> Bool {
+        if token == Self.listenerToken { accept() }
+        guard token < connections.count, let connection = connections[Int(token)],
+            let message = receive(from: connection)
+        else { return true }
+        return take(message, connection)
     }
 
     /// Ask after reading a call: a permit that was revoked before the call was sent then shows that.

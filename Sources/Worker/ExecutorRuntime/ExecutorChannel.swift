@@ -67,9 +67,10 @@ package final class ExecutorChannel: Sendable {
     let worker = Atomic<UInt64>(0)
     /// See `StartedPrograms.end`.
     let olderProcess = Atomic<Int32>(0)
-    /// Readable when a direct call may have arrived; -1 if none can.
+    /// Readable when the worker or a caller has sent something; -1 without direct calls.
     let directDescriptor = Atomic<Int32>(-1)
-    let spin = BriefSpin()
+    /// Whether the runner was last woken by a caller.
+    let hasDirectWork = Atomic<Bool>(false)
     private let takesMetrics = Atomic<Bool>(false)
     private let detached = Atomic<Bool>(false)
     let whenAbandoned: @Sendable () -> Void

@@ -14,6 +14,8 @@ enum ExecutorLimits {
     static let pendingAgeMax = Interval.microseconds(200)
     /// After the runner has been busy for this long, the watcher takes over the socket.
     static let takeOverDelay = Interval.milliseconds(1)
+    /// Each look of the watcher delays a direct call. This is still in time to announce a long one.
+    static let directLookInterval = Interval.milliseconds(3)
     /// After this many checks without a busy runner, the watcher sleeps until it is woken.
     static let quietLooksMax = 20
     /// How often the output of a running task is trimmed to the part that is kept.

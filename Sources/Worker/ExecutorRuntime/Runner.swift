@@ -70,18 +70,22 @@ extension ExecutorChannel {
         guard input != nil else { return }
         input!.trimHeap()
         do {
-            let (isWatched, direct) = (
-                tookOver.load(ordering: .relaxed), directDescriptor.load(ordering: .relaxed)
-            )
-            if isWatched { hideInput(true) }
-            if isWatched, direct < 0 { socket.awaitInput() }
-            let (hasInput, hasCall) = direct < 0 ? (true, false) : awaitInput(or: direct)
+            let direct = directDescriptor.load(ordering: .relaxed)
+            if tookOver.load(ordering: .relaxed) {
+                hideInput(true)
+                if direct < 0 { socket.awaitInput() }
+            }
+            let ready = direct < 0 ? DirectListener.workerToken : Poller.awaitOne(of: direct)
+            let hasCall = ready != DirectListener.workerToken
+            hasDirectWork.store(hasCall, ordering: .relaxed)
             var isOver = false
-            if hasInput, case .endOfFile = try input!.read(socket, waiting: true) { isOver = true }
+            if !hasCall || ready == nil, case .endOfFile = try input!.read(socket, waiting: direct < 0) {
+                isOver = true
+            }
             try state.withLock { state throws(any Error) in
                 state.input = input.take()
                 try absorb(&state)
-                if hasCall { serveDirectCalls(&state, isRunner: true) }
+                if hasCall { serveDirectCalls(&state, isRunner: true, ready: ready) }
             }
             // A watcher that stays would not wake in time to announce the call.
             if hasCall { callWatcherBack() }

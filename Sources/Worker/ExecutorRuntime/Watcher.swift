@@ -12,7 +12,8 @@ extension ExecutorChannel {
         var quietLooks = 0
         while state.withLock({ !$0.isOver }), !watcherLostSocket.load(ordering: .relaxed) {
             if quietLooks < ExecutorLimits.quietLooksMax {
-                wake.wait(atMost: ExecutorLimits.takeOverDelay)
+                let isDirect = hasDirectWork.load(ordering: .relaxed)
+                wake.wait(atMost: isDirect ? ExecutorLimits.directLookInterval : ExecutorLimits.takeOverDelay)
             } else {
                 // The runner sets `busySince` before it reads `watcherSleeps`; here the order is reversed.
                 // So at least one of the two threads sees the change of the other.

@@ -182,7 +182,7 @@ class Executor:
                 self._fail(error)
 
     def _call_plain(self, session: int, function: int, payload: Any) -> bool:
-        """Run a call of Swift in few steps. Returns false, without any effect, unless its arguments are plain."""
+        """Run a call of Swift in few steps. Returns false, with no effect, if it is not plain."""
         call, args = self._functions.loaded.get((session, function)), _isthmus.unpack_plain(payload)
         has_keywords = type(args) is dict and args.keys() == {"args", "kwargs"}
         if call is None or not (has_keywords or type(args) is list):

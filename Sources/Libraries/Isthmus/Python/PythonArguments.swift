@@ -77,7 +77,8 @@ struct PythonArguments {
     ])
 
     static func warnOfOrder(_ argument: Any?, passedTo name: String) {
-        guard unwarned.withLock({ $0.contains(name) }), (argument as? any Unordered)?.count ?? 0 > 1,
+        guard let argument, !isScalar(type(of: argument)), unwarned.withLock({ $0.contains(name) }),
+            (argument as? any Unordered)?.count ?? 0 > 1,
             unwarned.withLock({ $0.remove(name) }) != nil
         else { return }
         Logger(label: "isthmus").warning(

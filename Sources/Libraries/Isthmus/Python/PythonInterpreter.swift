@@ -76,11 +76,12 @@ public final class PythonInterpreter: Sendable {
     /// Nil if no process is known to be alive.
     var startedProcess: PythonProcess? {
         guard case .success(let process)? = latestStart.withLock({ $0 })?.result else { return nil }
-        return process.end == nil ? process : nil
+        return process.hasEnded ? nil : process
     }
 
     /// The process, which is started if none is known to be alive.
     nonisolated(nonsending) func livingProcess() async throws -> PythonProcess {
+        if let startedProcess { return startedProcess }
         let start = latestStart.withLock { latest in
             if let latest {
                 guard let result = latest.result else { return latest }

@@ -74,6 +74,7 @@ public struct PythonObject: Sendable {
         _ all: [(key: String, value: Any?)], _ given: PythonRequest.Flags = []
     ) async throws -> PythonObject {
         var (arguments, keywords, flags) = ([Any?](), [(String, Any?)](), given)
+        arguments.reserveCapacity(all.count)
         for (name, argument) in all {
             if !name.isEmpty {
                 keywords.append((name, argument))
@@ -197,7 +198,7 @@ final class PythonReference: Sendable {
     // The entries that every process has for good.
     static let names = 0
     static let verbs = 1
-    private static let constants: [NeutralValue] = [.null, .bool(false), .bool(true)]
+    /// `None`, which `False` and `True` follow.
     private static let firstConstant = 2
     static let firstFree = 5
 
@@ -215,7 +216,12 @@ final class PythonReference: Sendable {
     init(_ process: PythonProcess, _ number: Int, form: NeutralValue, copy: (NeutralValue, Int)? = nil) {
         (self.process, self.copy) = (process, copy)
         summary = form.listed.first?.string ?? "Python object"
-        self.number = Self.constants.firstIndex(of: form).map { Self.firstConstant + $0 } ?? number
+        self.number =
+            switch form {
+            case .null: Self.firstConstant
+            case .bool(let flag): Self.firstConstant + (flag ? 2 : 1)
+            default: number
+            }
         small = if case .array = form { nil } else { form }
     }
 

@@ -14,7 +14,7 @@ final class PythonOutput: Sendable {
 
     init(_ endpoint: ServiceEndpoint) { self.endpoint = endpoint }
 
-    func begin(_ entry: TaskEntry) {
+    private func begin(_ entry: TaskEntry) {
         guard endpoint.session.forwarder.printsInterpreters else { return }
         let begins = state.withLock { state in
             state.running[entry.id.sequence] = entry
@@ -24,9 +24,18 @@ final class PythonOutput: Sendable {
     }
 
     /// Returns when the output is printed, so that it comes before that of the caller's next line.
-    nonisolated(nonsending) func end(_ entry: TaskEntry) async {
-        state.withLock { $0.running[entry.id.sequence] = nil }
+    nonisolated(nonsending) func value(of task: TaskHandle) async -> TaskEnd {
+        if let end = await task.directValue() {
+            if case .outcome(let outcome) = end, outcome.parts.count > 1 {
+                await endpoint.session.forwarder.printed()
+            }
+            return end
+        }
+        begin(task.entry)
+        let end = await task.value()
+        state.withLock { $0.running[task.entry.id.sequence] = nil }
         await endpoint.session.forwarder.printed()
+        return end
     }
 
     private func follow() async {

@@ -12,6 +12,8 @@ final class PythonProcess: Sendable {
 
     private struct State {
         var end: IsthmusError?
+        /// Faster than a look at `end`, which is large.
+        var hasEnded = false
         /// Objects without a handle, which the next request takes along.
         var released: [Int] = []
         var closures: [Int: Closure] = [:]
@@ -26,7 +28,7 @@ final class PythonProcess: Sendable {
     }
 
     let lease: SessionLease
-    let callOptions: TaskOptions
+    private let call: CheckedCall
     let turns = PythonTurns()
     let calls = PythonOpenCalls()
     /// Whether any call is known to have had a coroutine.
@@ -69,7 +71,7 @@ final class PythonProcess: Sendable {
         ofCalls.isOfInterpreter = true
         endpoint = ServiceEndpoint(lease.session, "actors", host.entry.id.description, isOfTasks: false)
         output = PythonOutput(endpoint)
-        (self.lease, callOptions) = (lease, ofCalls)
+        (self.lease, call) = (lease, try CheckedCall(Self.entry, ofCalls))
         let living: @Sendable () -> PythonProcess? = { [weak self] in self }
         lease.interpreters.withLock { $0[host.entry.id] = living }
     }
@@ -89,6 +91,9 @@ final class PythonProcess: Sendable {
 
     /// The error of all further calls; nil while the process is not known to have ended.
     var end: IsthmusError? { state.withLock { $0.end } }
+
+    var hasEnded: Bool { state.withLock { $0.hasEnded } }
+    var callOptions: TaskOptions { call.options }
 
     func nextNumber(count: Int = 1) -> Int { numbers.add(count, ordering: .relaxed).oldValue }
 
@@ -120,7 +125,7 @@ final class PythonProcess: Sendable {
 
     @discardableResult private func ended(with error: IsthmusError) -> IsthmusError {
         // The closures are dropped outside the lock, because they may hold handles.
-        let before = state.withLock { exchange(&$0, with: State(end: $0.end ?? error)) }
+        let before = state.withLock { exchange(&$0, with: State(end: $0.end ?? error, hasEnded: true)) }
         turns.change()
         calls.wake()
         return before.end ?? error
@@ -129,7 +134,7 @@ final class PythonProcess: Sendable {
     /// Runs one task.
     nonisolated(nonsending) func send(_ request: PythonRequest, number: Int) async throws -> PythonReply {
         let released = try state.withLock { state in
-            if let end = state.end { throw end }
+            if state.hasEnded, let end = state.end { throw end }
             state.requests += 1
             return exchange(&state.released, with: [])
         }
@@ -137,9 +142,6 @@ final class PythonProcess: Sendable {
             if !request.isUpkeep, !request.flags.contains(.isAnswer) || !request.isCleanup { release([]) }
             withExtendedLifetime(request) {}
         }
-        var options = callOptions
-        if request.isCleanup { options.deadline = nil }
-        if request.isUpkeep { options.timeout? += Limits.pythonPollPauseMax }
         var taken: [UnsentLookups.Entry] = []
         do {
             let task: TaskHandle
@@ -147,15 +149,13 @@ final class PythonProcess: Sendable {
                 // Other requests take them along too until this one has its place in the order.
                 let all = lookups.all(and: request.lookups)
                 task = try await lease.session.submit(
-                    Self.entry, options,
+                    request.isCleanup ? cleanup(isUpkeep: request.isUpkeep) : call,
                     try request.encoding(number: number, released: released, lookups: all),
                     dependencies: request.tasks, lease: lease)
-                lookups.remove(all.map(\.number))
+                if !all.isEmpty { lookups.remove(all.lazy.map { $0.number }) }
                 taken = all.map(UnsentLookups.Entry.init)
             }
-            output.begin(task.entry)
-            let end = await task.value()
-            await output.end(task.entry)
+            let end = await output.value(of: task)
             switch end {
             case .outcome(let outcome):
                 let reply = try PythonReply(outcome, task.entry, self, number: number)
@@ -168,6 +168,13 @@ final class PythonProcess: Sendable {
             lookups.add(taken)
             throw noting(error, released)
         }
+    }
+
+    private func cleanup(isUpkeep: Bool) throws(IsthmusError) -> CheckedCall {
+        var options = call.options
+        options.deadline = nil
+        if isUpkeep { options.timeout? += Limits.pythonPollPauseMax }
+        return try CheckedCall(Self.entry, options)
     }
 
     private func noting(_ error: any Error, _ released: [Int]) -> any Error {
@@ -206,8 +213,8 @@ extension PythonProcess {
     /// Frees objects with the next request, or soon. Python is then also asked which closures it still has.
     func release(_ numbers: [Int]) {
         let begins = state.withLock { state in
-            guard state.end == nil else { return false }
-            state.released += numbers
+            guard !state.hasEnded else { return false }
+            for number in numbers { state.released.append(number) }
             state.mayHaveChanged = true
             return !exchange(&state.isTidying, with: true)
         }

@@ -137,17 +137,15 @@ struct PythonRequest: Sendable {
         -> NeutralEncoding
     {
         // Python reads one string of bytes faster than several numbers.
-        var words = [number, flags.rawValue, target, block, caller, lookups.count]
-        words.reserveCapacity(words.count + 3 * lookups.count + released.count)
+        var head = ByteWriter(capacity: 8 * (6 + 3 * lookups.count + released.count))
+        head.numbers([number, flags.rawValue, target, block, caller, lookups.count])
         var all: [NeutralValue] = []
         for lookup in lookups {
-            words += [lookup.number, lookup.owner.entryAndPath(in: process).0, lookup.block]
+            head.numbers([lookup.number, lookup.owner.entryAndPath(in: process).0, lookup.block])
             all.append(.string(lookup.name))
         }
-        words += released
+        head.numbers(released)
         for name in path { all.append(.string(name)) }
-        var head = ByteWriter()
-        head.numbers(words)
         let names = all.count == 1 ? all[0] : .array(all)
         let call = NeutralValue.call([.bytes(head.bytes), names] + positional, named)
         do {

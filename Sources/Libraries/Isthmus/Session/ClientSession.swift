@@ -15,7 +15,7 @@ final class ClientSession: Sendable {
         case opening
         case open
         /// The session has ended; submissions throw this error.
-        case over(IsthmusError)
+        indirect case over(IsthmusError)
     }
 
     struct State: ~Copyable {
@@ -120,8 +120,15 @@ final class ClientSession: Sendable {
         _ function: TaskFunction, _ options: TaskOptions, _ arguments: NeutralEncoding,
         dependencies: [TaskHandle], isValue: Bool = false, lease: SessionLease
     ) async throws -> TaskHandle {
-        let checked = try check(function, options)
-        let envelope = isValue ? [] : try Envelope.current(for: function, options)
+        try await submit(
+            check(function, options), arguments, dependencies: dependencies, isValue: isValue, lease: lease)
+    }
+
+    nonisolated(nonsending) func submit(
+        _ call: CheckedCall, _ arguments: NeutralEncoding, dependencies: [TaskHandle], isValue: Bool = false,
+        lease: SessionLease
+    ) async throws -> TaskHandle {
+        let envelope = isValue ? [] : try Envelope.current(for: call.function, call.options)
         guard envelope.count + arguments.count <= Limits.payloadBytesMax else {
             throw IsthmusError.limit("with their context, the arguments exceed payloadBytesMax: send less")
         }
@@ -131,7 +138,7 @@ final class ClientSession: Sendable {
         // Their values must not be released before the scheduler knows that this task needs them.
         defer { withExtendedLifetime(dependencies) {} }
         let entry = try post(
-            function, options, checked, payload, counted: counted, dependencies.map { $0.entry.id },
+            call, payload, counted: counted, dependencies.map { $0.entry.id },
             isValue: isValue)
         return TaskHandle(entry: entry, session: self, lease: lease)
     }
@@ -141,7 +148,7 @@ final class ClientSession: Sendable {
         let counted = MemoryLayout<TaskID>.size
         if try !takeCredit(counted) { try await waitForCredit(counted) }
         let entry = try post(
-            .attached, TaskOptions(), nil, .original(original), counted: counted, [], isValue: false)
+            CheckedCall(attachedTo: .attached), .original(original), counted: counted, [], isValue: false)
         return TaskHandle(entry: entry, session: self, lease: lease)
     }
 
@@ -184,10 +191,8 @@ final class ClientSession: Sendable {
     }
 
     /// Numbers the task and appends it to the outbox. The caller must have taken credit for it.
-    /// - Parameter checked: nil for an attached task, which has no function and no options.
     private func post(
-        _ function: TaskFunction, _ options: TaskOptions, _ checked: CheckedCall?,
-        _ arguments: OutgoingPayload,
+        _ call: CheckedCall, _ arguments: OutgoingPayload,
         counted: Int, _ dependencies: [TaskID], isValue: Bool
     ) throws(IsthmusError) -> TaskEntry {
         let (entry, mustWake) = try state.withLock { state throws(IsthmusError) -> (TaskEntry, Bool) in
@@ -197,28 +202,28 @@ final class ClientSession: Sendable {
                     throw state.renewal?.lostDependency ?? IsthmusError.foreignDependency
                 }
                 var (functionNumber, optionsNumber) = (UInt32(0), UInt32(0))
-                if let checked {
+                if !call.isAttached {
                     (functionNumber, optionsNumber) = try state.definitions.numbers(
-                        of: checked, &state.outbox)
+                        of: call, &state.outbox)
                 }
                 let place = GraphPlace(needs: dependencies.map(\.sequence))
                 for need in place.needs { state.isArgument(need) }
                 let sequence = state.next
                 state.next += 1
-                let entry = TaskEntry(
-                    id: TaskID(session: state.id, sequence: sequence), function: function, options: options,
-                    isAttached: checked == nil)
+                let entry = TaskEntry(id: TaskID(session: state.id, sequence: sequence), call)
                 state.entries[sequence] = Unfinished(entry: entry, bytes: counted, place: place)
                 var task = Submitted(
-                    sequence: sequence, function: functionNumber, options: optionsNumber, kind: function.kind,
+                    sequence: sequence, function: functionNumber, options: optionsNumber,
+                    kind: call.function.kind,
                     parent: TaskContext.current?.attemptID.task, dependencies: place.needs,
                     arguments: arguments, isValue: isValue)
                 var mayWait = false
-                if case .call(let actor) = options.role {
+                if case .call(let actor) = call.options.role {
                     mayWait =
-                        state.route(&task, to: actor, isStream: options.isStream) && state.direct.isTicking
+                        state.route(&task, to: actor, isStream: call.options.isStream)
+                        && state.direct.isTicking
                 }
-                if case .host = options.role { state.direct.lastActor = sequence }
+                if case .host = call.options.role { state.direct.lastActor = sequence }
                 state.outbox.append(.submit(task))
                 return (entry, !mayWait && state.mustWake())
             } catch {

@@ -17,13 +17,20 @@ extension Limits {
 /// A function and options that are valid. A loop submits the same ones again and again, and comparing them is
 /// much faster than checking, encoding and hashing them.
 final class CheckedCall: Sendable {
-    fileprivate let function: TaskFunction
-    fileprivate let options: TaskOptions
+    let function: TaskFunction
+    let options: TaskOptions
     fileprivate let definition: [UInt8]
+    /// Whether it stands for a task that somebody else has submitted. It is then never defined.
+    let isAttached: Bool
 
-    fileprivate init(_ function: TaskFunction, _ options: TaskOptions) throws(IsthmusError) {
+    init(attachedTo function: TaskFunction) {
+        (self.function, options, definition, isAttached) = (function, TaskOptions(), [], true)
+    }
+
+    init(_ function: TaskFunction, _ options: TaskOptions) throws(IsthmusError) {
         if let problem = options.problem { throw .invalidOptions(problem) }
         (self.function, self.options, definition) = (function, options, try function.definition())
+        isAttached = false
     }
 }
 

@@ -9,6 +9,12 @@ extension Limits {
     /// How long a caller keeps its thread for the answer of an actor whose calls are shorter than this.
     /// Suspending would add two wake-ups, which take as long as such a call.
     fileprivate static let directWaitMax = Interval.microseconds(500)
+    /// Such a caller lets other Swift tasks run at least this often.
+    fileprivate static let directYieldInterval = Interval.milliseconds(10)
+    /// Each report interrupts the calls for about a millisecond on a busy machine. So a loop, with at least
+    /// so many calls since the last one, is reported less often.
+    fileprivate static let directLoopCallsMin = 20
+    fileprivate static let directLoopReportDelay = Interval.milliseconds(25)
 }
 
 struct DirectCalls: ~Copyable {
@@ -21,14 +27,15 @@ struct DirectCalls: ~Copyable {
 
     /// Whether the scheduler allows them, and is taking this client's records.
     var isPossible = false
-    /// Whether the loop wakes by itself within `directReportDelay`.
+    /// Whether the loop wakes by itself for the next report.
     fileprivate(set) var isTicking = false
     /// The last actor that this client has made. A call may carry its handle, which the scheduler has to
     /// know.
     var lastActor: UInt64 = 0
-    fileprivate var hasNews = false
+    fileprivate var unreported = 0
+    fileprivate var reportAt = Instant.origin
     /// A caller that always gets its answer without suspending would keep other Swift tasks from running.
-    fileprivate var isYieldDue = false
+    fileprivate var yieldAt = Instant.origin
     /// By the id of the actor.
     fileprivate var callees: [String: Callee] = [:]
     fileprivate var calleesAtLastSweep = 0
@@ -72,7 +79,8 @@ extension ClientSession.State {
             if accepted >= direct.lastActor, !calls.hasUnconfirmedChanges,
                 before.connection?.send(task, bytes) == true
             {
-                (task.directFlags, direct.hasNews) = (Submission.isDirect, true)
+                task.directFlags = Submission.isDirect
+                direct.unreported += 1
                 entries[task.sequence]?.connection = before.connection
                 return true
             }
@@ -136,7 +144,9 @@ extension ClientSession {
         socket.awaitInput(atMost: Limits.directWaitMax)
         var (mustWake, mustYield) = (false, false)
         let outcome = state.withLock { state -> ReceivedOutcome? in
-            guard let connection = state.connection(of: task) else { return nil }
+            guard let connection = state.connection(of: task), let sentAt = connection.call?.sentAt else {
+                return nil
+            }
             switch state.takeAnswer(of: connection) {
             case nil: state.direct.setReader(.loop, of: connection)
             case .end: mustWake = state.mustWake()
@@ -144,7 +154,8 @@ extension ClientSession {
                 // Later tasks may be waiting for it at the scheduler.
                 let isNeeded = !connection.isAllowed || state.entries[task.sequence]?.isArgument == true
                 mustWake = isNeeded && state.mustWake()
-                mustYield = exchange(&state.direct.isYieldDue, with: false)
+                mustYield = sentAt >= state.direct.yieldAt
+                if mustYield { state.direct.yieldAt = sentAt + Limits.directYieldInterval }
                 return outcome
             }
             return nil
@@ -193,11 +204,11 @@ extension ClientSession {
     /// - Returns: when to call it again.
     func tendDirectCalls(hasInput: Bool, isPossible: Bool, now: Instant) -> Instant {
         var outcomes: [ReceivedOutcome] = []
-        let isTicking = state.withLock { state in
+        let due = state.withLock { state -> Instant in
             state.direct.isPossible = isPossible
             // If it fails, the answers are read when their calls have timed out.
             let ready = hasInput ? (try? state.direct.poller?.wait(until: now, now: now)) ?? [] : []
-            var isBusy = exchange(&state.direct.hasNews, with: false)
+            var isBusy = state.direct.unreported > 0 || now < state.direct.reportAt
             for connection in state.direct.connections {
                 let found = ready.first { $0.token == connection.socket.rawValue }?.readiness
                 let isLate = connection.call.map { now - $0.sentAt > Limits.directAnswerTimeout } == true
@@ -211,10 +222,16 @@ extension ClientSession {
                 if connection.reader == .nobody { state.direct.setReader(.loop, of: connection) }
                 if connection.call != nil { isBusy = true }
             }
-            (state.direct.isTicking, state.direct.isYieldDue) = (isBusy, isBusy)
-            return isBusy
+            state.direct.isTicking = isBusy
+            guard isBusy else { return .distantFuture }
+            if now >= state.direct.reportAt {
+                let isLoop = exchange(&state.direct.unreported, with: 0) >= Limits.directLoopCallsMin
+                state.direct.reportAt =
+                    now + (isLoop ? Limits.directLoopReportDelay : Limits.directReportDelay)
+            }
+            return state.direct.reportAt
         }
         for outcome in outcomes { _ = finish(outcome) }
-        return isTicking ? now + Limits.directReportDelay : .distantFuture
+        return due
     }
 }

@@ -42,6 +42,7 @@ final class OutputForwarder: Sendable {
         let isPlain = printsInterpreters && entry.options.isOfInterpreter
         guard prints || isPlain || logger != nil else { return }
         let shown = isPlain ? live.withLock { $0.removeValue(forKey: entry.id) } : nil
+        if outcome.parts.count == 1, outcome.parts[0].kind == .value { return }
         let isRepeated = isPlain && outcome.head.reason == .dependencyFailed
         let texts = ((prints || isPlain) && !isRepeated ? outcome.parts : []).compactMap { part -> Text? in
             switch part.kind {

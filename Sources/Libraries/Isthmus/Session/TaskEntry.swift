@@ -6,7 +6,7 @@ import Wire
 enum TaskEnd: Sendable {
     case outcome(ReceivedOutcome)
     /// There is no outcome and there will be none, because the session is over.
-    case failed(IsthmusError)
+    indirect case failed(IsthmusError)
     /// The awaiting Swift task was cancelled. The cluster was asked to stop the task, but it may end in any
     /// way.
     case interrupted
@@ -29,18 +29,15 @@ final class TaskEntry: Sendable {
     }
 
     let id: TaskID
-    let function: TaskFunction
-    let options: TaskOptions
-    /// Whether it ends as a task of a batch does, instead of calling a function.
-    let isAttached: Bool
+    private let call: CheckedCall
     private let state = Mutex(State())
 
-    init(id: TaskID, function: TaskFunction, options: TaskOptions, isAttached: Bool) {
-        self.isAttached = isAttached
-        self.id = id
-        self.function = function
-        self.options = options
-    }
+    init(id: TaskID, _ call: CheckedCall) { (self.id, self.call) = (id, call) }
+
+    var function: TaskFunction { _read { yield call.function } }
+    var options: TaskOptions { _read { yield call.options } }
+    /// Whether it ends as a task of a batch does, instead of calling a function.
+    var isAttached: Bool { call.isAttached }
 
     var end: TaskEnd? { state.withLock { $0.end } }
 
@@ -62,6 +59,7 @@ final class TaskEntry: Sendable {
         let waiters = state.withLock { state -> [Waiter<TaskEnd>] in
             guard state.end == nil else { return [] }
             state.end = end
+            if state.waiters.isEmpty { return end.lacksValue ? [] : state.take(end) }
             defer { state.waiters = [] }
             return state.waiters + (end.lacksValue ? [] : state.take(end))
         }

@@ -66,11 +66,9 @@ final class AttemptEnds: Part {
         tasks[task].isAwaited = false
         let worker = worker(head.worker)
         if let worker { note(attempt: 1, of: task, on: worker) }
-        // The value must not keep the arguments in its frame alive.
-        let own = try ReceivedFrame.holding(.workerFinished) { $0.raw(bytes.extracting(record.body)) }
-        try own.frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
-            _ = try finish(own.record, bytes, of: own.frame, by: worker?.handle, isHeld: false)
-        }
+        _ = try finish(record, bytes, of: frame, by: worker?.handle, isHeld: false)
+        // The value must not keep the arguments and the other calls of its frame alive.
+        tasks[task].separateOutcome()
     }
 
     /// - worker: nil if the client of the task ran it.

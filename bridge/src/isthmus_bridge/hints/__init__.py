@@ -9,7 +9,6 @@ import functools
 import weakref
 from collections.abc import Callable, Sequence
 from inspect import Parameter
-from types import FunctionType, MethodType
 from typing import Any, Final
 
 from isthmus_bridge.hints.builders import builder_of
@@ -20,15 +19,11 @@ from isthmus_bridge.hints.record_builder import for_converter
 from isthmus_bridge.hints.scopes import Scope
 from isthmus_bridge.hints.signatures import Signature, target
 
-__all__ = ["bind", "build"]
+__all__ = ["bind", "build", "takes_unchanged"]
 
 #: The only key of a map that stands for a positional argument that is left out before one that is given.
 OMITTED: Final = "isthmus.default"
 _SCALARS: Final = (int, float, str, bool, bytes)
-
-#: Calls whose arguments need no building, by the ids of the function, of the class of `self` and of the types
-#: of the arguments. The values ensure that the first two still mean the same objects.
-_fitting: dict[tuple[int, ...], tuple[Callable[[], Any], type | None]] = {}
 
 
 def bind(
@@ -40,14 +35,6 @@ def bind(
     """
     if not args and not kwargs:
         return args, kwargs
-    plain, bound = (
-        (function.__func__, function.__self__) if type(function) is MethodType else (function, None)
-    )
-    key = None
-    if type(plain) is FunctionType and not kwargs and not isinstance(bound, type):
-        key = (id(plain), id(type(bound)), *map(id, map(type, args)))
-        if (known := _fitting.get(key)) and known[0]() is plain:
-            return args, kwargs
     found, given, owner = target(function)
     if found is None:
         return args, kwargs
@@ -58,12 +45,22 @@ def bind(
     except TypeError:
         # The metaclass has taken away the hash.
         plan = _plan(found, owner)
-    built = (args, kwargs) if plan is None else plan.bind(given, args, kwargs)
-    if key is not None and found is plain and (plan is None or plan.fits(given, args)):
-        if len(_fitting) >= CACHED_MAX:
-            _fitting.clear()
-        _fitting[key] = weakref.ref(plain), owner
-    return built
+    return (args, kwargs) if plan is None else plan.bind(given, args, kwargs)
+
+
+def takes_unchanged(function: Callable[..., Any], kinds: Sequence[type]) -> bool:
+    """Whether `bind` leaves all positional arguments of these types as they are. False if in doubt."""
+    found, given, owner = target(function)
+    try:
+        plan = _plans[found][owner] if kinds else None
+    except (KeyError, TypeError):
+        return False
+    if plan is None:
+        return True
+    parameters = plan.positional[given:]
+    return len(kinds) <= len(parameters) and all(
+        kind in plan.scalars.get(one.name, ()) for one, kind in zip(parameters, kinds, strict=False)
+    )
 
 
 def build(hint: Any, value: Any, place: str) -> Any:
@@ -110,14 +107,6 @@ class _Plan:
                 self.scalars[parameter.name] = [kind for kind in _SCALARS if hint in (None, Hint(kind))]
             self.builders[parameter.name] = found
         return found
-
-    def fits(self, given: int, args: Sequence[Any]) -> bool:
-        """Whether any arguments of the same types stay as they are."""
-        parameters = self.positional[given:]
-        return len(args) <= len(parameters) and all(
-            type(value) in self.scalars.get(one.name, ())
-            for one, value in zip(parameters, args, strict=False)
-        )
 
     def one(self, parameter: Parameter | None, value: Any, step: str = "") -> Any:
         if parameter is None or (value is None and parameter.default is None):

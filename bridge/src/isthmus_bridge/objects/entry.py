@@ -19,6 +19,7 @@ from isthmus_bridge.objects import (
     recipes,
     running_loop,
     scopes,
+    short_calls,
     table,
     thrown,
     verbs,
@@ -36,7 +37,7 @@ WANTS_VALUE, HAS_PLACES, IS_NESTED, IS_ANSWER = 1, 2, 4, 8
 OWNS_BLOCK, KEEPS_COROUTINE, IS_FOR_TAKER, TAKES_COROUTINES = 16, 32, 64, 128
 _HEAD_WORDS = 6
 _AS_IT_IS = object()
-_NOT_AWAITABLE = frozenset(map(id, (type(None), bool, int, float, str, bytes, list, dict, tuple)))
+_NO_KEYWORDS: dict[str, Any] = {}
 
 
 class PythonInterpreter:
@@ -58,9 +59,8 @@ class _Names:
     """The names that the top level of a script would see."""
 
     def __getattribute__(self, name: str) -> Any:
-        if name.startswith("import "):
-            # Bindings name their module like this, which saves them a request.
-            return running_loop.call(_imported, (name[7:],), {}, False)
+        if name.startswith(short_calls.IMPORT):
+            return running_loop.call(_imported, (name.removeprefix(short_calls.IMPORT),), {}, False)
         for names in (verbs.script_globals(), verbs.SCOPED, vars(builtins)):
             if name in names:
                 return names[name]
@@ -86,15 +86,10 @@ def call(head: bytes, path: Any, /, *given: Any, **kwargs: Any) -> Any:
 
 def request(head: bytes, names: Any, /, *given: Any, **kwargs: Any) -> Any:
     """Do what Swift asks for, and return the reply."""
-    asked = _Request()
-    words = asked.words = memoryview(head).cast("q").tolist()
-    asked.number, asked.flags, asked.target, asked.block, asked.caller, count = words[:_HEAD_WORDS]
-    released.extend(words[_HEAD_WORDS + 3 * count :])
-    if type(names) is str:
-        asked.names, asked.path = ([names], []) if count else ([], [names])
-    else:
-        asked.names, asked.path = names[:count], names[count:]
-    asked.args, asked.kwargs = given, kwargs
+    words = memoryview(head).cast("q").tolist()
+    if words[1] <= WANTS_VALUE and not kwargs and (function := short_calls.find(words, names, given)):
+        return _call_short(words, function, given)
+    asked = _Request(words, [names] if type(names) is str else names, given, kwargs)
     if asked.flags & IS_ANSWER:
         return stack.deliver(asked.number, Answer(asked.path[0], asked.answer))
     if not stack.is_used and not (asked.flags & HAS_PLACES and recipes.has_closure(given, kwargs)):
@@ -104,51 +99,72 @@ def request(head: bytes, names: Any, /, *given: Any, **kwargs: Any) -> Any:
     return stack.run(asked.number, asked.perform)
 
 
+def _call_short(words: list[int], function: Any, args: Sequence[Any]) -> Any:
+    try:
+        value = scopes.ROOT.run(running_loop.call, function, args, _NO_KEYWORDS, False)
+    except BaseException as error:
+        _explain(error, scopes.ROOT, function)
+        raise
+    if words[1] and (plain := _isthmus.pack_plain([table.VALUE, value])):
+        return Packed(plain)
+    if not words[1] and (type(value) is int or type(value) is float or value is None):
+        return table.keep(words[0], value)
+    return _Request([*words[:5], 0], [], (), _NO_KEYWORDS).perform((function, value))
+
+
+def _explain(error: BaseException, scope: scopes.Scope, target: Any) -> None:
+    thrown.remember(error, scope)
+    awaitables.explain(error, target)
+    running_loop.explain(error)
+
+
 class _Request:
-    """`request` sets the attributes, because a call of `__init__` takes a tenth of a short request."""
+    __slots__ = (
+        "_args",
+        "_block",
+        "_caller",
+        "_kwargs",
+        "_names",
+        "_target",
+        "_words",
+        "flags",
+        "number",
+        "path",
+    )
 
-    __slots__ = ("args", "block", "caller", "flags", "kwargs", "names", "number", "path", "target", "words")
-
-    number: int
-    flags: int
-    target: int
-    block: int
-    caller: int
-    words: list[int]
-    #: Those of the lookups.
-    names: list[str]
-    path: list[str]
-    args: Sequence[Any]
-    kwargs: dict[str, Any]
+    def __init__(
+        self, words: list[int], names: list[str], args: Sequence[Any], kwargs: dict[str, Any]
+    ) -> None:
+        self._words = words
+        self.number, self.flags, self._target, self._block, self._caller, count = words[:_HEAD_WORDS]
+        released.extend(words[_HEAD_WORDS + 3 * count :])
+        self._names, self.path, self._args, self._kwargs = names[:count], names[count:], args, kwargs
 
     def answer(self) -> Sequence[Any]:
         self._look_up()
-        return recipes.fill(self.args, self.kwargs)[0] if self.flags & HAS_PLACES else self.args
+        return recipes.fill(self._args, self._kwargs)[0] if self.flags & HAS_PLACES else self._args
 
-    def perform(self) -> Any:
+    def perform(self, returned: tuple[Any, Any] | None = None) -> Any:
+        """Returns the reply. `returned` is the function and its result, if it was called already."""
         if released:
             table.free()
         if awaiting.cleanups:
             awaiting.clean_up()
-        scope = scopes.opened.get(self.block, scopes.ROOT)
+        scope = scopes.opened.get(self._block, scopes.ROOT)
         try:
-            if len(scopes.opened) == 1 and not self.flags & (IS_NESTED | IS_ANSWER) and self.target != VERBS:
-                # The lookups have the scope of the call, so it is entered once.
-                value: Any = scope.run(self._call, True)
-            elif self.target == VERBS and self.path[0] == "tidy":
-                self._look_up()
+            self._look_up()
+            if returned is not None:
+                value = scope.run(self._result, *returned)
+            elif self._target == VERBS and self.path[0] == "tidy":
                 # It runs the coroutines of all scopes.
-                value = verbs.tidy(*self.args)
+                value = verbs.tidy(*self._args)
             else:
-                self._look_up()
                 value = self._run(scope, self._call)
             if type(value) is awaiting.Await:
-                job = value.start(scope, self.caller, owns_block=bool(self.flags & OWNS_BLOCK))
+                job = value.start(scope, self._caller, owns_block=bool(self.flags & OWNS_BLOCK))
                 value = awaiting.result(job, self.number, may_suspend=not table.Client.is_old)
         except BaseException as error:
-            thrown.remember(error, scope)
-            awaitables.explain(error, objects.get(self.target))
-            running_loop.explain(error)
+            _explain(error, scope, objects.get(self._target))
             raise
         if value is SUSPENDED or value is table.STOPPED:
             return value
@@ -168,16 +184,13 @@ class _Request:
             return function(*args)
         return scope.run(function, *args)
 
-    def _look_up(self, is_in_scope: bool = False) -> None:
+    def _look_up(self) -> None:
         end = _HEAD_WORDS
-        for name in self.names:
-            number, owner, block = self.words[end : (end := end + 3)]
+        for name in self._names:
+            number, owner, block = self._words[end : (end := end + 3)]
             if number in objects or number in table.failures:
                 continue
             try:
-                if is_in_scope:
-                    objects[number] = running_loop.call(table.find, (owner, [name]), {}, False)
-                    continue
                 scope = scopes.opened.get(block, scopes.ROOT)
                 objects[number] = self._run(scope, running_loop.call, table.find, (owner, [name]), {}, False)
             except TaskCancelled as stop:
@@ -188,17 +201,15 @@ class _Request:
             except BaseException as error:
                 table.failures[number] = error
 
-    def _call(self, looks_up: bool = False) -> Any:
-        if looks_up and self.names:
-            self._look_up(True)
-        flags, args, kwargs, handles = self.flags, self.args, self.kwargs, None
+    def _call(self) -> Any:
+        flags, args, kwargs, handles = self.flags, self._args, self._kwargs, None
         # Assigning to a class discards what Python has learned about it.
         if flags & TAKES_COROUTINES or table.Client.takes_coroutines:
             table.Client.takes_coroutines = bool(flags & TAKES_COROUTINES)
-        function = table.find(self.target, self.path)
+        function = table.find(self._target, self.path)
         if flags & HAS_PLACES:
             args, handles = recipes.fill(args, kwargs)
-        is_verb = self.target == VERBS
+        is_verb = self._target == VERBS
         if (args or kwargs) and not is_verb and type(function) is not BuiltinFunctionType:
             args, kwargs = (
                 _bind_around(handles, function, args, kwargs)
@@ -206,7 +217,11 @@ class _Request:
                 else hints.bind(function, args, kwargs)
             )
         value = running_loop.call(function, args, kwargs, bool(flags & OWNS_BLOCK))
-        if is_verb or not _is_awaitable(value):
+        return value if is_verb else self._result(function, value)
+
+    def _result(self, function: Any, value: Any) -> Any:
+        flags = self.flags
+        if not hasattr(type(value), "__await__"):
             return value
         if not awaitables.is_awaited_at_once(value, function):
             if not flags & WANTS_VALUE and type(getattr(function, "__self__", None)) is not verbs.Context:
@@ -216,11 +231,6 @@ class _Request:
         elif flags & IS_FOR_TAKER:
             table.unused[self.number] = True
         return value
-
-
-def _is_awaitable(value: Any) -> bool:
-    # Before Python 3.12, `hasattr` makes and drops an exception if a class lacks the attribute.
-    return id(type(value)) not in _NOT_AWAITABLE and hasattr(type(value), "__await__")
 
 
 def _bind_around(

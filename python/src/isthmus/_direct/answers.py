@@ -164,7 +164,8 @@ class Answers:
                 line.break_off(sequence, may_have_begun=True)
             self._take(line, line.call)
         self._outbox.close_frame()
-        self.due = now + limits.REPORT_SECONDS
+        is_loop = self.last_call - self._last_reported >= limits.LOOP_CALLS_MIN
+        self.due = now + (limits.LOOP_REPORT_SECONDS if is_loop else limits.REPORT_SECONDS)
         if not self._unanswered and self._last_reported == self.last_call:
             self.due = math.inf
         self._last_reported = self.last_call

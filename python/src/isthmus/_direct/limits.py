@@ -8,6 +8,10 @@ from .._base.limits import INLINE_BYTES_MAX
 
 #: How long the records of direct calls are gathered for the scheduler.
 REPORT_SECONDS: Final = 5e-3
+#: Each report interrupts the calls for about a millisecond on a busy machine. So a loop, with at least so
+#: many calls since the last one, is reported less often.
+LOOP_CALLS_MIN: Final = 20
+LOOP_REPORT_SECONDS: Final = 25e-3
 #: How long a thread waits on the connection alone: twice the time in which a healthy executor answers.
 READ_SECONDS: Final = 10e-3
 #: How long a coroutine holds up its event loop for the answer of an actor whose calls are shorter. To get the

@@ -82,7 +82,7 @@ class Line:
         return True
 
     def await_input(self, seconds: float) -> None:
-        """Wait for less than the millisecond to which `poll` rounds. It needs no lock, and may return early."""
+        """Wait for less than the millisecond to which `poll` rounds. It needs no lock."""
         try:
             select.select((self._socket,), (), (), seconds)
         except (OSError, ValueError) as error:

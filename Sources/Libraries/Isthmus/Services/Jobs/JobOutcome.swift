@@ -44,7 +44,7 @@ struct JobOutcome {
             isLeft: false)
         // As for an attached task, only the outcome tells the language.
         entry = TaskEntry(
-            id: head.attempt.task, function: .python(function), options: TaskOptions(), isAttached: true)
+            id: head.attempt.task, CheckedCall(attachedTo: .python(function)))
     }
 
     /// A Python worker converts a value that is pickled.
