@@ -176,6 +176,7 @@ nav:
       - internals/values.md
       - internals/services.md
       - internals/shared-executors.md
+      - internals/direct-calls.md
       - internals/python-objects.md
       - internals/cache.md
       - internals/redis-broker.md

@@ -27,7 +27,7 @@ CASES = {
     ("transfers", "a 1 GB array as an argument", "Ray"): "an argument of 1 GB: new pages; Ray reuses its own",
     ("transfers", "shuffle of 2 GB over 4 workers, TCP", "Dask"): "a shuffle over TCP: only Isthmus encrypts",
     ("swift_calls", "one call at a time", "FastAPI, bare socket"): (
-        "a lone call from Swift: it passes the scheduler and the worker"
+        "a lone task from Swift: it passes the scheduler and the worker"
     ),
     ("ml", "six layers of 512, batches of 64 rows", "bare processes"): (
         "inference with a tiny model: each batch is a call, on the model's own cores"
