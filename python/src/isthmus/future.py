@@ -179,7 +179,11 @@ class Future(Entry[T], pickling.Dependency):
     def done(self) -> bool:
         """Whether the outcome has arrived."""
         state = self._state
-        return state == FINISHED or state == CANCELLED_AND_NOTIFIED
+        if state == FINISHED or state == CANCELLED_AND_NOTIFIED:
+            return True
+        if (unanswered := self._owner.ledger.unanswered) and (line := unanswered.get(self.sequence)):
+            line.note_poll()
+        return False
 
     def result(self, timeout: Duration | None = None) -> T:
         """The value of the task. Waits for at most `timeout` seconds.

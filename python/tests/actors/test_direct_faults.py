@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import concurrent.futures
+import contextlib
 import os
 import signal
+import time
 
 import pytest
 from direct_support import WAIT, AsyncLog, Log, MovedLog, SavedLog, direct, hold, is_direct, stopped, warm
@@ -107,3 +110,43 @@ def test_the_calls_of_a_durable_session_are_not_direct(servers, tmp_path):
     with client.actor(Log) as log:
         assert [log.do("add", 0).result(WAIT) for _ in range(10)] == list(range(1, 11))
     assert not client._engine.ledger.direct.last_call
+
+
+def test_polling_a_future_does_not_wait_for_the_next_report(monkeypatch):
+    monkeypatch.setattr("isthmus._direct.limits.REPORT_SECONDS", 10 * WAIT)
+    with isthmus.Client(slots=1) as client:
+        eventually(direct(client.actor(Log).do).done, "the answer is read")
+
+
+def test_a_wait_of_no_time_reads_what_has_arrived(client):
+    with client.actor(Log) as log:
+        for submit in (lambda: direct(log.do), lambda: client.submit(time.sleep, 0.05)):
+            future, end = submit(), time.monotonic() + WAIT
+            while not future.done():
+                assert time.monotonic() < end
+                with contextlib.suppress(concurrent.futures.TimeoutError):
+                    future.result(0)
+
+
+def test_a_crash_is_blamed_on_its_call_even_if_the_end_of_the_actor_is_known_first(client):
+    with isthmus.Client(client.address) as other:
+        log = other.actor(Log)
+        log.do().result(WAIT)
+        same = client.get_actor(log.actor_id)
+        ledger = same.do()._owner.ledger
+        warm(same.do)
+        with ledger.link_lock:
+            future = same.do(os._exit, 1)
+            assert is_direct(future)
+            eventually(lambda: not other.actors(), "the actor has ended")
+        assert isinstance(future.exception(WAIT), isthmus.ExecutorCrashed)
+
+
+def test_a_call_that_is_killed_with_its_actor_says_that_it_may_have_begun(client, tmp_path):
+    log = client.actor(Log)
+    running, waiting = direct(log.do, hold, tmp_path / "started"), log.do()
+    eventually((tmp_path / "started").exists, "it runs")
+    log.kill()
+    with pytest.raises(isthmus.ActorEnded, match="may have begun"):
+        running.result(WAIT)
+    assert "may have begun" not in str(waiting.exception(WAIT))

@@ -12,7 +12,11 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     public var id: String { handle.entry.id.description }
 
     /// Whether the task has ended, successfully or not.
-    public var isDone: Bool { handle.entry.end != nil }
+    public var isDone: Bool {
+        if handle.entry.end != nil { return true }
+        if case .call = handle.entry.options.role { handle.session.watchDirectAnswer(to: handle.entry.id) }
+        return false
+    }
 
     /// Whether a Swift task waits for it.
     package var isAwaited: Bool { handle.entry.isAwaited }

@@ -91,7 +91,9 @@ struct PythonRequest: Sendable {
         flags.insert(.hasPlaces)
         try EncodedCall.check(dependencies: tasks.count)
         // In the actor's queue, a call that waits for a value would hold up all later ones.
-        for task in tasks { await task.session.lendingSlot { [entry = task.entry] in await entry.ended() } }
+        for task in tasks where await task.directValue() == nil {
+            await task.session.lendingSlot { [entry = task.entry] in await entry.ended() }
+        }
     }
 
     private var placeOfNextArgument: String {

@@ -166,6 +166,14 @@ extension ClientSession {
         return outcome
     }
 
+    /// Lets the loop read the answer as soon as it comes, for a caller that polls.
+    func watchDirectAnswer(to task: TaskID) {
+        state.withLock { state in
+            guard let connection = state.connection(of: task), connection.reader == .nobody else { return }
+            state.direct.setReader(.loop, of: connection)
+        }
+    }
+
     /// - Parameter watch: is given the descriptor that the loop has to watch from now on.
     func take(_ offer: DirectOffer, watch: (Int32) throws -> Void) {
         guard let actor = offer.assignment.host?.task.description else { return }

@@ -107,6 +107,9 @@ final class SharedTask {
             world.count(.guestTimedOut)
         case (_, .dependencyFailed):
             world.expect(dependency != nil || actor?.isOver == true, "a call fails while its actor lives", id)
+            let wasEnded = actor?.isCancelled == true || actor?.isDropped == true
+            world.expect(
+                !isDirect || isIdempotent || starts == 0 || wasEnded, "a lost call counts as not run", id)
             if actor?.isOver == true { world.count(.callOfEndedActor) }
         case (.exception, _): if isActor { world.count(.constructorFailed) }
         case (.lost, _): isLost(reason)

@@ -86,6 +86,7 @@ extension Scheduler {
     private mutating func beginDirectAttempt(_ task: TaskHandle, into actions: inout [Action]) {
         pauses[task] = nil
         beginAttempt(task.row, into: &actions)
+        shared[task.row].wasDirect = true
         counters.assigned += 1
         shared.mark(shared[task.row].group)
     }

@@ -46,6 +46,8 @@ struct Role: BitwiseCopyable {
     var isRefused = false
     /// Whether its attempt is a direct call that may yet be returned, so that later calls have to wait.
     var isUnconfirmed = false
+    /// Whether it began as a direct call, whose end may be heard of after that of its host.
+    var wasDirect = false
 
     // For a host:
     var guests: UInt32 = 0

@@ -143,8 +143,10 @@ extension Scheduler {
     /// fails with the reason of its actor.
     func isCallOfEndingActor(_ task: TaskRow) -> Bool {
         guard shared.isCall(task) else { return false }
-        guard let host = shared[groupOf: task].hosts.first else { return true }
-        return !isOpen(host) || tasks[host].phase.ending != nil || tasks[host].flags.contains(.cancelled)
+        guard let host = shared[groupOf: task].hosts.first else { return !shared[task].wasDirect }
+        if !isOpen(host) || tasks[host].flags.contains(.cancelled) { return true }
+        // A direct call was lost together with its actor, and may be the cause.
+        return tasks[host].phase.ending != nil && !shared[task].wasDirect
     }
 
     /// Makes a ready guest an ordinary task, which gets an executor to itself.

@@ -162,7 +162,11 @@ final class ActorDirectory: Part {
             case .refused: "was refused: \(first.message)"
             default: "has ended: \(first.message)"
             }
-        return ("task \(entry.id) was not run: the actor \(id) \(how)", own)
+        // Clients look for these words, and released ones for those from "was not run" on.
+        let begun =
+            core.task(entry.id).map { core.mayHaveBegun($0) } == true
+            ? " may have begun, but the rest of it" : ""
+        return ("task \(entry.id)\(begun) was not run: the actor \(id) \(how)", own)
     }
 
     func describe(waitForActor host: TaskHandle?) -> String {

@@ -101,6 +101,17 @@ import Testing
         try await log.close()
     }
 
+    @Test func `A call that runs when its interpreter is closed is not made again`() async throws {
+        let (python, marker) = (try await SharedCluster.client.makeInterpreter(), Marker())
+        let call = Task {
+            try await python.exec("import time; open('\(marker.path)', 'x'); time.sleep(1000)")
+        }
+        try await eventually("it runs") { marker.isThere }
+        await python.close()
+        let error = await #expect(throws: IsthmusError.self) { try await call.value }
+        #expect(error?.description.contains("may have begun") == true)
+    }
+
     @Test func `A repeated call sees each change of its method`() async throws {
         let module = try await PythonInterpreter.shared.makeModule(
             """

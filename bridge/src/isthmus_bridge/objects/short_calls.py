@@ -76,8 +76,8 @@ def find(words: list[int], names: Any, args: Sequence[Any]) -> Any:  # noqa: PLR
     return function
 
 
-def _examine(owner: Any, name: str, kinds: Sequence[type]) -> Any:
-    kind = type(owner)
+def _examine(owner: Any, name: str, kinds: Sequence[Any]) -> Any:
+    kind: Any = type(owner)
     if kind is ModuleType:
         bound = plain = owner.__dict__.get(name)
     elif owner is not None and kind.__getattribute__ is object.__getattribute__:

@@ -68,7 +68,11 @@ class _InnerExecutor(Executor):
         self._functions = calls.Functions()
         self._outcome: tuple[int, int, str, tuple[results.Part, ...]] | None = None
 
-    def _finish(self, status: int, reason: int, detail: str, parts: tuple[results.Part, ...]) -> None:
+    def _finish(
+        self, status: int, reason: int, detail: str, parts: tuple[results.Part, ...], neutral: bytes = b""
+    ) -> None:
+        if neutral:
+            parts = ((results.VALUE_PART, calls.NEUTRAL, neutral, ()),)
         self._outcome = status, reason, detail, parts
 
     def run_attempt(self, inner: Inner) -> Outcome:

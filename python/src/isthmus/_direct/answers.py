@@ -210,7 +210,7 @@ class Answers:
             self._connects_from = _monotonic() + limits.CONNECT_PAUSE_SECONDS
             self._close(line)
         # No calls in these lines.
-        line.call, buffer[0] = None, 0
+        line.call, buffer[0], line.polls = None, 0, 0
         del self._unanswered[sequence]
         return is_urgent
 

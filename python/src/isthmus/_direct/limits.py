@@ -17,6 +17,8 @@ READ_SECONDS: Final = 10e-3
 #: How long a coroutine holds up its event loop for the answer of an actor whose calls are shorter. To get the
 #: answer from the background thread would keep the loop busy for about as long.
 AWAIT_SECONDS: Final = 200e-6
+#: A wait asks a future this often whether it is done before it reads the answer. A loop asks more often.
+POLLS_OF_A_WAIT_MAX: Final = 3
 #: An executor that is silent for this long is stopped or stuck, and its worker has to time the call.
 SILENCE_SECONDS: Final = 1.0
 #: The pause after a connection has failed, so that a full executor is not tried for each call.

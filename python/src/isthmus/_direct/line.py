@@ -42,7 +42,7 @@ class Line:
 
     __slots__ = (
         "_epoll", "_socket", "buffer", "call", "callee", "descriptor", "has_reader", "is_broken", "offer",
-        "passed_on", "poll", "rests", "sent_at", "watched",
+        "passed_on", "poll", "polls", "rests", "sent_at", "watched",
     )  # fmt: skip
 
     def __init__(self, callee: Callee, offer: records.Offer, epoll: Any) -> None:
@@ -59,6 +59,8 @@ class Line:
         #: Whether a thread waits in `poll`. It would sleep on if another one took the answer.
         self.has_reader = False
         self.is_broken = False
+        #: How often the future of the call was asked whether it is done.
+        self.polls = 0
         poller = select.poll()
         self.poll = poller.poll
         self._socket = connect_to_own(offer.address(), socket.SOCK_SEQPACKET)
@@ -114,6 +116,12 @@ class Line:
                 _raise_unless_of_system(error)
         end = self.offer.end(sequence, may_have_begun=may_have_begun)
         self.buffer[: len(end)] = end
+
+    def note_poll(self) -> None:
+        """See `Unanswered`."""
+        self.polls += 1
+        if self.polls > limits.POLLS_OF_A_WAIT_MAX:
+            self.watch()
 
     def watch(self) -> None:
         """See `Unanswered`."""

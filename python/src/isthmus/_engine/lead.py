@@ -132,6 +132,10 @@ class Lead:
         self.is_taken = True
         try:
             wait = link.rest()
+            if deadline is not None and deadline <= _monotonic():
+                # A program that polls keeps the background thread from reading, so it has to read itself.
+                self.sleep(self._fresh_poller(), self.waker, 0)
+                wait = 0.0
             while True:
                 if wait <= 0:
                     with lock:

@@ -9,6 +9,9 @@ from typing import Any, Protocol
 class Unanswered(Protocol):
     """The connection on which the answer to a direct call is still to come."""
 
+    def note_poll(self) -> None:
+        """Its future was asked whether it is done. A program that keeps asking has its call watched."""
+
     def watch(self) -> None:
         """Let the answer wake the thread that drives the link. For any thread, under any lock."""
 
