@@ -419,7 +419,7 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
         _ = try body.fields(count: count)
     case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .accepted,
         .cancel, .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment,
-        .memory, .recorded, .forgetOptions, .suspend:
+        .memory, .recorded, .forgetOptions, .suspend, .directOffer, .directEnd, .directAttempt:
         break
     }
 }
