@@ -107,7 +107,7 @@ package enum Event: Sendable, BitwiseCopyable {
     /// The attempt, a host, is ready for guests.
     case hostBegan(AttemptHandle, in: ExecutorIndex)
     /// The executor has announced a guest that `admit(direct:)` has accepted.
-    case directCallBegan(AttemptHandle, at: Instant)
+    case directCallBegan(AttemptHandle, microsecondsAgo: UInt32)
     /// Unless it has announced this guest, the executor will never start it.
     case inquiryAnswered(AttemptHandle)
     /// The answer to `probe`.

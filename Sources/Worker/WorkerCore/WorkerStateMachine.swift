@@ -190,7 +190,8 @@ package struct WorkerStateMachine: ~Copyable {
             }
             drop(index, now: now, into: &actions)
         case .hostBegan(let handle, let executor): hostBegan(handle, in: executor, into: &actions)
-        case .directCallBegan(let handle, let started): directCallBegan(handle, at: started, into: &actions)
+        case .directCallBegan(let handle, let ago):
+            directCallBegan(handle, at: now + .microseconds(-Int64(ago)), into: &actions)
         case .inquiryAnswered(let handle): inquiryAnswered(handle, now: now, into: &actions)
         case .drainRequested: drainRequested(into: &actions)
         case .executorReady(let executor): executorReady(executor)

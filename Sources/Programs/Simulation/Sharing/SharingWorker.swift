@@ -149,7 +149,7 @@ final class SharingWorker {
     func announced(_ attempt: AttemptID, of host: AttemptID, since: Instant) {
         guard isAlive else { return }
         if core.find(attempt) == nil { _ = admit(direct: attempt, of: host) }
-        told(about: attempt) { .directCallBegan($0, at: since) }
+        told(about: attempt) { .directCallBegan($0, microsecondsAgo: (world.now - since).wireMicroseconds) }
         if !sessions.contains(attempt.task.session) { told(about: attempt) { .attemptDisowned($0) } }
     }
 

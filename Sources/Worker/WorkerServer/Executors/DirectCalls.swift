@@ -18,7 +18,7 @@ extension WorkerLoop {
         let isWanted = definitions.isOpen(id.task.session)
         if core.find(id) == nil { _ = try admit(direct: call) }
         guard let handle = core.find(id) else { return }
-        absorb(.directCallBegan(handle, at: min(call.started, now)))
+        absorb(.directCallBegan(handle, microsecondsAgo: (now - call.started).wireMicroseconds))
         if !isWanted { absorb(.attemptDisowned(handle)) }
     }
 
