@@ -29,18 +29,7 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     ///   Swift task is cancelled; this task is cancelled then too, even if it is running, unless it is
     ///   detached or attached, or another Swift task still awaits it. So are the tasks that it depends on,
     ///   once they have no `RemoteTask` and no other task needs them.
-    nonisolated(nonsending) public var value: Value {
-        get async throws {
-            // Leaving the caller's actor and coming back would take longer than a direct call.
-            if case .outcome(let outcome)? = await handle.directValue() {
-                if Value.self == NoValue.self, let nothing = NoValue() as? Value { return nothing }
-                return try outcome.value(as: Value.self, of: handle.entry)
-            }
-            return try await valueFromScheduler
-        }
-    }
-
-    private var valueFromScheduler: Value {
+    public var value: Value {
         get async throws {
             // Nobody reads it, so it needs no neutral form, and may stay in the cluster.
             if Value.self == NoValue.self, let nothing = NoValue() as? Value {
