@@ -135,6 +135,7 @@ nav:
       - reference/swift-signatures.md
       - reference/object-stores.md
       - reference/backends.md
+      - reference/dask.md
       - reference/celery.md
       - reference/batches.md
       - reference/broker.md

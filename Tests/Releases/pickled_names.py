@@ -116,6 +116,8 @@ PICKLED = {
     "isthmus_bridge.rebuilding": "rebuild",
     "isthmus_bridge.reducers": "_new_cache",
     "isthmus_bridge.references": "handle_in_ray value",
+    "isthmus_bridge.runtime.dask_settings": "run_node",
+    "isthmus_bridge.runtime.dask_writes": "call store",
     "isthmus_bridge.shuffle": "Store _SortedFrame merge pick run_fused split write",
     "isthmus_bridge.tied.celery_calls": "Message run_bare",
     "isthmus_bridge.tied.dask_graphs": "compute",

@@ -7,6 +7,7 @@ so values are never searched for calls.
 
 from __future__ import annotations
 
+import functools
 import itertools
 from types import GeneratorType
 from typing import TYPE_CHECKING, Any, Final
@@ -15,9 +16,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 __all__ = [
+    "SETTINGS",
     "Call",
     "KeptPart",
     "Listing",
+    "by_name",
     "container",
     "evaluate",
     "identity",
@@ -25,6 +28,9 @@ __all__ = [
     "taken",
     "value_of",
 ]
+
+SETTINGS: Final = "settings of dask"
+"""Under this keyword, a `Listing` gets those of the program. No parameter can have such a name."""
 
 
 class Call:
@@ -64,6 +70,11 @@ class Listing:
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Call the function."""
+        if SETTINGS in kwargs:
+            from isthmus_bridge.runtime import dask_settings
+
+            settings = kwargs.pop(SETTINGS)
+            return dask_settings.call(settings, self, *args, **kwargs)
         value = self.function(*args, **kwargs)
         return iter(list(value)) if type(value) in _PASSING else value
 
@@ -93,10 +104,29 @@ def run_node(node: Callable[[Mapping[Any, Any]], Any], values: Mapping[Any, Any]
     return node(values)
 
 
+@functools.cache
+def by_name() -> Callable[..., Any]:
+    """A function that calls `module:function`. It is local, and so is pickled by value.
+
+    The scheduler of Dask unpickles a graph too, and only its workers have this package.
+    """
+
+    def call(name: str, /, *args: Any, **kwargs: Any) -> Any:
+        import pkgutil
+
+        return pkgutil.resolve_name(name)(*args, **kwargs)
+
+    return call
+
+
 class KeptPart:
     """A part of a persisted collection. A pickle has its value in its place."""
 
     __slots__ = ()
+
+    def future(self) -> Any:
+        """The future that is done when the value is in the cluster."""
+        raise NotImplementedError
 
     def fetch(self) -> Any:
         """Bring the value into this process."""

@@ -11,6 +11,7 @@ from typing import Any
 from ._base import limits
 from ._base.durations import Duration, in_seconds
 from ._base.interrupts import is_interactive
+from ._base.persisted import futures_of
 from ._base.threaded import stop_of_thread
 from .future import cancel_interrupted, read_answer
 
@@ -21,11 +22,11 @@ _FOR_EVER_SECONDS = 1e9
 def wait(
     fs: Iterable[Any], timeout: Duration | None = None, return_when: str = concurrent.futures.ALL_COMPLETED
 ) -> Any:
-    """Wait for futures; see `concurrent.futures.wait`.
+    """Wait for futures; see `concurrent.futures.wait`. A persisted Dask collection stands for its parts.
 
     If interrupted in a notebook or at a prompt, it cancels the unfinished futures; see `Future.result`.
     """
-    futures, timeout = set(fs), _FOR_EVER_SECONDS if timeout is None else in_seconds(timeout)
+    futures, timeout = set(futures_of(fs)), _FOR_EVER_SECONDS if timeout is None else in_seconds(timeout)
     stop, moment = stop_of_thread.get(), limits.FOLLOW_SECONDS
     # For a coroutine, as in `gang_async`, look from time to time whether it was cancelled.
     while stop is not None and timeout > moment:

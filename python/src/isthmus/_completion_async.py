@@ -14,12 +14,14 @@ from contextlib import ExitStack, closing, suppress
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
 from ._base.durations import Duration, in_seconds
+from ._base.persisted import futures_of
 from ._base.threaded import call_in_loop
 from ._completion import replaced
 from ._ledger import lacks_value
 from .future import Future, Owner
 
 if TYPE_CHECKING:
+    from ._signatures.argument_types import DaskCollection
     from ._signatures.calls import Waited
 
 F = TypeVar("F", bound="Future[Any]")
@@ -126,14 +128,16 @@ def _has_failed(future: concurrent.futures.Future[Any]) -> bool:
 
 
 async def wait_async(
-    fs: Iterable[F], timeout: Duration | None = None, return_when: str = ALL_COMPLETED
+    fs: Iterable[F | DaskCollection] | DaskCollection,
+    timeout: Duration | None = None,
+    return_when: str = ALL_COMPLETED,
 ) -> Waited[F]:
     """Like `wait`, without blocking the event loop. If it is cancelled, the tasks go on."""
     if return_when not in (ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION):
         raise ValueError(
             f"return_when is ALL_COMPLETED, FIRST_COMPLETED or FIRST_EXCEPTION, not {return_when!r}"
         )
-    futures: set[Any] = set(fs)
+    futures: set[Any] = set(futures_of(fs))
     with closing(_Watch(futures, timeout)) as watch:
         while watch.pending and (future := await watch.next()) is not None:
             if return_when == FIRST_COMPLETED or (return_when == FIRST_EXCEPTION and _has_failed(future)):

@@ -31,5 +31,10 @@ class _Features(ClientFeatures):
 
         return RarelyHeldLock(current(), name)
 
+    def writers_lock(self, name: str) -> AbstractContextManager[object]:
+        from ._services.locks import WritersLock
+
+        return WritersLock(current(), name)
+
 
 FEATURES: Final = _Features()

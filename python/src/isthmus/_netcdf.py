@@ -18,8 +18,9 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from isthmus_bridge.pickles.later import Later
+from isthmus_bridge.runtime.dask_writes import lock_of_dask
 
-from ._services.locks import Lock
+from ._services.locks import WritersLock
 
 _STORES: Final = {"netCDF4_": "NetCDF4DataStore", "h5netcdf_": "H5NetCDFStore", "scipy_": "ScipyDataStore"}
 _THREAD_LOCK: Final = type(threading.Lock())
@@ -65,11 +66,6 @@ def restored(kind: Any, state: tuple[Any, ...]) -> Any:
     return manager
 
 
-class _WritersLock(Lock):
-    # Its holder is running. If the waiting tasks lent their slots, each chunk would get a process of its own.
-    _lends = False
-
-
 class FileLock:
     """The lock of a store in a task. The file is closed before another process gets it."""
 
@@ -87,7 +83,8 @@ class FileLock:
         name = f"netcdf-{hashlib.sha256(os.fsencode(os.path.realpath(self._path))).hexdigest()}"
         with contextlib.ExitStack() as held:
             try:
-                held.enter_context(_WritersLock(None, name, timeout=None if blocking else 0))
+                of_dask = lock_of_dask(name) if blocking else None
+                held.enter_context(of_dask or WritersLock(None, name, timeout=None if blocking else 0))
             except TimeoutError:
                 if blocking:
                     raise

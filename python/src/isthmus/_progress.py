@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from isthmus_bridge import cures, oldest
 
+from ._base.persisted import futures_of
 from ._signatures.calls import as_completed
 
 if TYPE_CHECKING:
+    from ._signatures.argument_types import DaskCollection
     from .future import Future
 
 F = TypeVar("F", bound="Future[Any]")
@@ -30,13 +32,14 @@ def _bar() -> Any:
     return tqdm
 
 
-def progress(futures: Iterable[F], *, title: str = "tasks") -> list[F]:
+def progress(futures: Iterable[F | DaskCollection] | DaskCollection, *, title: str = "tasks") -> list[F]:
     """Show a progress bar until all futures are done. Returns the futures in the given order.
 
+    A persisted Dask collection stands for its parts.
     Failed futures are counted beside the bar; their exceptions are raised when their results are requested.
     Raises `ImportError` if tqdm is missing: `pip install 'isthmus[progress]'`.
     """
-    known = list(futures)
+    known: list[F] = list(futures_of(futures))
     failed = 0
     with _bar()(total=len(set(known)), desc=title) as bar:
         for future in as_completed(known):

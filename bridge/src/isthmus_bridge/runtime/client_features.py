@@ -52,6 +52,9 @@ class ClientFeatures(Protocol):
     def lock(self, name: str) -> AbstractContextManager[object]:
         """The lock with this name in the cluster of the running task, which keeps its slot if it is free."""
 
+    def writers_lock(self, name: str) -> AbstractContextManager[object]:
+        """Like `lock`, but the task keeps its slot also while it waits."""
+
 
 def load() -> ClientFeatures:
     """Raises `ModuleNotFoundError` where the client is not installed."""

@@ -123,6 +123,8 @@ AWAIT_THREAD_IDLE_SECONDS: Final = 0.1
 
 #: Output of tasks waiting to be printed by `forward_output`. Output beyond this is not printed.
 FORWARDED_BYTES_MAX: Final = 64 << 20
+#: How often the output of a running driver is asked for. Workers send it no more often.
+DRIVER_OUTPUT_SECONDS: Final = 0.25
 
 #: How often the background thread checks whether a waiting thread still drives the link.
 TICK_SECONDS: Final = 2e-3
@@ -156,6 +158,8 @@ CONSTANT_PARTS_MAX: Final = 64
 PERSISTED_HERE_BYTES_MAX: Final = 32 << 20
 #: How many functions may stand between `dask.persist` and the client for that warning.
 SCHEDULER_WRAPPERS_MAX: Final = 4
+#: Of Dask's settings, an embedded cluster inherits this much. Linux allows a variable twice as much.
+INHERITED_SETTINGS_BYTES_MAX: Final = 64 << 10
 #: A shuffle with more input and output partitions than this has several stages. Each stage moves all rows
 #: again, but a single one needs a task for each pair of partitions. Dask's own limit is the same.
 SHUFFLE_BRANCHES_MAX: Final = 32
@@ -459,3 +463,10 @@ CELERY_RELOAD_SECONDS: Final = 5.0
 CELERY_PROBE_SECONDS: Final = 30.0
 #: With these, a message under a `rate_limit` outlasts hours of a full queue or a broken deployment.
 CELERY_RELEASE_RETRIES: Final = 1_000
+#: Celery's own defaults: the pause between a node's heartbeats, and the wait for its answer.
+CELERY_HEARTBEAT_SECONDS: Final = 2.0
+CELERY_ANSWER_SECONDS: Final = 1.0
+#: An executor believes for so long that events are on or off, and a change waits for so long.
+CELERY_EVENTS_POLL_SECONDS: Final = 0.5
+#: Each task copies its arguments for `inspect active`. Those of a larger message are shown as text.
+CELERY_ACTIVE_BYTES_MAX: Final = 16 << 10

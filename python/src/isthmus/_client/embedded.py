@@ -30,6 +30,7 @@ from typing import IO, Final
 
 from .._base import limits
 from .._base.folder import working_directory
+from .._graph import dask_settings
 from .._hyperlink import Hyperlink
 from ..errors import ClusterError
 from . import libpython
@@ -222,7 +223,7 @@ class Cluster:
             command += ["--swift", os.fspath(swift)]
         for address in backends:
             command += ["--backend", address]
-        environment = os.environ | import_path()
+        environment = dask_settings.inherited(os.environ | import_path())
         try:
             with self.log.open("wb") as log:
                 # The child inherits the lock with the file, so the lock is released when the child ends.

@@ -10,7 +10,9 @@ from typing import Any, Final
 from isthmus_bridge import oldest
 from isthmus_bridge.adapters import DASK
 from isthmus_bridge.graphs import identity, value_of
+from isthmus_bridge.runtime.dask_writes import Exclusion
 
+from .._engine.engine import Engine
 from .._pickling import handles
 from .._pickling.packing import PROTOCOL
 from .._submitter import Submitter
@@ -19,9 +21,10 @@ from .._ties.functions import find
 from .._ties.rule import obstacle, tied_to, warn
 from ..future import Future, keep, set_limits
 from ..options import SwiftFunction, TaskOptions
+from . import asks_for_native_workers, dask_settings
 from .dask_annotations import Annotations
 from .dask_shuffle import barriers, without_files, without_peers
-from .dask_store import with_guarded_stores
+from .dask_store import Writers
 from .parts import as_futures
 
 #: The other options are promises about each task, which only Isthmus can keep.
@@ -41,7 +44,8 @@ class Source:
         self._wanted = wanted
         #: The futures of Dask that the graph uses, by their keys.
         self._held: dict[Any, Any] = {}
-        self._nodes = self._with_futures(with_guarded_stores(_mapping(self.annotations.graph)))
+        self._nodes = self._with_futures(_mapping(self.annotations.graph))
+        self.settings = dask_settings.pickled()
 
     def _with_futures(self, nodes: Mapping[Any, Any]) -> Mapping[Any, Any]:
         """Add a node for each future. Of many, Dask's optimizers have left only the key."""
@@ -58,14 +62,17 @@ class Source:
         added = {key: dask.Task(key, identity, dask.DataNode(None, one)) for key, one in self._held.items()}
         return converted | added if added else nodes
 
-    def nodes(self) -> Mapping[Any, Any]:
+    def nodes(self, engine: Engine, options: TaskOptions) -> Mapping[Any, Any]:
         """The graph for running each node as a task."""
         if names := self.annotations.of_cluster:
             warn(
                 f"the annotation {', '.join(names)} has no effect, because this graph does not go to a Dask "
                 "cluster whole. To choose workers of Isthmus, use the option affinity"
             )
-        nodes = without_files(without_peers(self._nodes, self._wanted), self._wanted, not self.annotations)
+        writers = Writers(lambda: _exclusion(engine, options))
+        nodes = without_peers(writers.guarded(self._nodes), self._wanted)
+        nodes = without_files(nodes, self._wanted, not self.annotations and not writers.ordered)
+        nodes = writers.in_turns(nodes, self._wanted)
         self.annotations.keys = nodes.keys()
         return nodes
 
@@ -83,6 +90,7 @@ class Source:
             return None
         if is_tied or barriers(nodes):
             options = tied_to("dask", options)
+        nodes = Writers(lambda: "dask").guarded(nodes)
         layers = self._layers(without_files(nodes, self._wanted, not self.annotations), options)
         options = replace(options, retries=None, quiet=form == "outcomes", name=options.name or "dask graph")
         return self._submit(submitter, layers, options, form)
@@ -93,7 +101,8 @@ class Source:
         layers: dict[str, tuple[dict[Any, Any], dict[str, Any]]] = {}
         for key in nodes.keys() - self._held.keys():
             found = self.annotations.of(key) | own if self.annotations else own
-            layers.setdefault(repr(found), ({}, found))[0][key] = nodes[key]
+            node = dask_settings.with_settings(nodes[key], self.settings)
+            layers.setdefault(repr(found), ({}, found))[0][key] = node
         return list(layers.values())
 
     def _submit(
@@ -110,6 +119,13 @@ class Source:
         set_limits(future, options.time_limits)
         # If it cannot be pickled, the node that is the cause reports that, or goes to its own engine.
         return future if future.sequence else None
+
+
+def _exclusion(engine: Engine, options: TaskOptions) -> Exclusion:
+    """A task that needs a lock leaves an engine if it can."""
+    if options.backend is None and {*engine.ledger.engines, *engine.ledger.backends.values()} != {"native"}:
+        return "isthmus" if asks_for_native_workers[0](engine) else "order"
+    return "order" if options.has_engine and options.backend not in engine.ledger.hosts else "isthmus"
 
 
 def _as_in_dask(engine: str, _: bool, handle: Any) -> Any:

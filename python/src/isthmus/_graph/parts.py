@@ -58,6 +58,10 @@ class Part(KeptPart):
         """The node that stands for it in a graph."""
         return DASK.task_spec.Task(key, value_of, self)
 
+    def future(self) -> Future[Any]:
+        """See `KeptPart`."""
+        return self._future
+
     def future_in(self, engine: Engine) -> Future[Any] | None:
         """Its future, if it belongs to this session."""
         return self._future if engine is self._submitter.engine else None

@@ -17,7 +17,7 @@ from importlib import import_module
 from typing import Any, Final
 
 from isthmus_bridge import oldest
-from isthmus_bridge.graphs import Call, container, evaluate, identity, taken, value_of
+from isthmus_bridge.graphs import SETTINGS, Call, container, evaluate, identity, taken, value_of
 
 from .._base import limits
 from .._base.function_names import node_name
@@ -116,6 +116,8 @@ class Run:
         self.observer: Observer | None = None
         self._failures = engine.ledger.failures
         self.annotations: Annotations | None = None
+        #: The keyword with Dask's settings, if the program has made some.
+        self._settings: dict[str, Any] = {}
 
     def submit_whole(self, source: Source, form: str) -> Future[Any] | None:
         """See `Source.submit_whole`."""
@@ -127,7 +129,8 @@ class Run:
     def nodes_of(self, source: Source) -> Mapping[Any, Any]:
         """The nodes to submit one by one. Their tasks will get their annotations."""
         self.annotations = source.annotations or None
-        return source.nodes()
+        self._settings = {SETTINGS: source.settings} if source.settings else {}
+        return source.nodes(self._engine, self._options)
 
     @as_futures()
     def submit_all(self, plan: Plan) -> dict[Any, Any]:
@@ -206,10 +209,11 @@ class Run:
             future = calls.submit(function, args, kwargs, submitter.options(given))
         elif function is not node.function or any(type(one) is Call for one in (*args, *kwargs.values())):
             options = submitter.named(node.function, options)
-            future = self._submit_listing(evaluate, (Call(function, args, kwargs),), {}, options)
+            future = self._submit_listing(evaluate, (Call(function, args, kwargs),), self._settings, options)
         elif isinstance(function, TaskFunction):
             future = submitter.submit_task(function, args, kwargs, options)
         else:
+            kwargs = kwargs if isinstance(function, SwiftFunction) else kwargs | self._settings
             future = self._submit_listing(function, args, kwargs, options)
         if gathered and self.fetches:
             self._engine.link.unfetched.fetch(future)

@@ -168,6 +168,12 @@ class Lock(Handle):
             call.result()
 
 
+class WritersLock(Lock):
+    """Its holder is running. If the waiting tasks lent their slots, each would get a process of its own."""
+
+    _lends = False
+
+
 class RarelyHeldLock(Lock):
     """A task lends its slot only if somebody holds this lock, however slowly the scheduler answers.
 

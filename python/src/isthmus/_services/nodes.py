@@ -10,6 +10,7 @@ from .. import _requirements
 from .._owner import Owner
 from .._protocol.service_records import call_body
 from .call import Call
+from .calls import Calls
 from .handle import calls_of
 from .steps import Steps, ask
 
@@ -70,7 +71,11 @@ class Listing(NamedTuple):
 
 def listing(client: Owner) -> Steps[Listing]:
     """See `Client.nodes`."""
-    calls = calls_of(client, SERVICE)
+    return (yield from listing_by(calls_of(client, SERVICE)))
+
+
+def listing_by(calls: Calls) -> Steps[Listing]:
+    """Like `listing`, for code that has a session and no client."""
     call: Call[Any] = Call(calls, call_body(SERVICE, "list", "all", b""))
     yield from ask(calls, call)
     answer = call.result()

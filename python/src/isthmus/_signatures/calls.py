@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from ..future import Future
     from ..options import SwiftFunction
     from . import async_calls
-    from .argument_types import ArgumentMissing, Held
+    from .argument_types import ArgumentMissing, DaskCollection, Held
 
     A = TypeVar("A")
     B = TypeVar("B")
@@ -54,8 +54,12 @@ if TYPE_CHECKING:
     def as_completed(fs: Iterable[F], timeout: Duration | None = None) -> Iterator[F]:
         """Yield futures as they complete; see `concurrent.futures.as_completed`."""
 
-    def wait(fs: Iterable[F], timeout: Duration | None = None, return_when: str = ...) -> Waited[F]:
-        """Wait for futures; see `concurrent.futures.wait`."""
+    def wait(
+        fs: Iterable[F | DaskCollection] | DaskCollection,
+        timeout: Duration | None = None,
+        return_when: str = ...,
+    ) -> Waited[F]:
+        """Wait for futures; see `concurrent.futures.wait`. A Dask collection stands for its parts."""
 
     class Calls:
         """The signatures of `submit`, `submit_async` and `map`."""
