@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import os
+import re
 import signal
+import socket
 import subprocess
 import sys
+from http.client import HTTPConnection
 from textwrap import dedent
 
 import pytest
@@ -29,6 +33,18 @@ def long(self):
     note("long")
     time.sleep(0 if self.request.delivery_info["redelivered"] else 600)
 """
+LOUD = """
+isthmus.celery.install(app, os.environ["ADDRESS"], loglevel="INFO")
+
+@app.task
+def loud(divisor):
+    celery.utils.log.get_task_logger("tasks").info("a record")
+    print("a print")
+    os.system("echo a child")
+    return 1 / divisor
+"""
+#: What Flower needs beyond the packages for development.
+FLOWER = "flower==2.2.0", "humanize==4.17.0", "prometheus_client==0.27.0", "pytz==2026.6"
 DJANGO = {
     "site_/__init__.py": "from .celery import app as celery_app",
     "site_/celery.py": """
@@ -164,6 +180,7 @@ def test_tasks_wait_for_workers_that_can_load_the_app(cluster, project):
     """
     sender = project.start("-c", program)
     assert "cannot load the Celery app late:app: ModuleNotFoundError" in sender.stdout.readline()
+    eventually(lambda: "cannot load the Celery app" in cluster.log("worker"), "the worker says so too")
     project.write({"late.py": "from tasks import app"})
     sender.communicate("\n", timeout=DEADLINE_SECONDS)
     eventually(lambda: len(project.notes()) == 100, "all have run")
@@ -211,3 +228,105 @@ def test_django_over_tcp(cluster, project):
         assert counts == (1, 1, 1) and len(set(processes)) == 2, (counts, processes)
     """)
     assert "without effect on Isthmus's workers: the setting worker_concurrency\n" in output
+
+
+def test_the_worker_prints_what_celerys_worker_prints(cluster, project):
+    project.write({"tasks.py": TASKS + LOUD})
+    cluster.scheduler()
+    cluster.worker()
+    project.run("from tasks import *; loud.delay(1).get(60); loud.delay(0)")
+    eventually(lambda: "\nZeroDivisionError: division by zero" in cluster.log("worker"), "it shows the end")
+    for line, count in {
+        r"INFO/\w+\] Task tasks.loud\[.*\] received": 2,
+        r"INFO/\w+\] tasks.loud\[.*\]: a record": 2,
+        r"WARNING/\w+\] a print": 2,
+        r"INFO/\w+\] Task tasks.loud\[.*\] succeeded in .*: 1.0": 1,
+        r"ERROR/\w+\] Task tasks.loud\[.*\] raised unexpected: .*\nTraceback .*": 1,
+    }.items():
+        assert len(re.findall(rf"(?m)^\[.*: {line}$", cluster.log("worker"))) == count, line
+    eventually(lambda: cluster.log("worker").count("a child\n") == 2, "it shows other programs")
+
+
+@pytest.mark.long
+def test_the_health_check_needs_a_worker_that_can_load_the_app(cluster, project):
+    def ping(status):
+        node = f"celery@{socket.gethostname()}"
+        process = project.start("-m", "celery", "-A", "tasks", "inspect", "ping", "-d", node)
+        output = process.communicate(timeout=2 * DEADLINE_SECONDS)[0]
+        assert process.returncode == status, output
+        return output
+
+    cluster.scheduler()
+    assert "No nodes replied" in ping(os.EX_UNAVAILABLE)
+    cluster.environment["PYTHONPATH"] = ""
+    cluster.worker(name="broken")
+    assert "cannot load the Celery app" in ping(os.EX_UNAVAILABLE)
+    cluster.kill("broken")
+    eventually(lambda: "worker lost" in cluster.log("scheduler"), "it is gone")
+    cluster.environment["PYTHONPATH"] = str(project.folder)
+    cluster.worker()
+    assert "pong" in ping(0)
+
+
+@pytest.mark.long
+def test_a_replaced_executor_leaves_no_batch(cluster, project):
+    project.write({"tasks.py": TASKS + "app.conf.worker_max_tasks_per_child = 1"})
+    cluster.scheduler("--state", str(cluster.directory / "state"))
+    cluster.worker()
+    project.run("""
+        from tasks import *
+        assert [note.delay(text).get(60) for text in "ab"] == ["a", "b"]
+    """)
+    eventually(lambda: re.search(r"client lost host=\S+ pid", cluster.log("scheduler")), "a guard is gone")
+    assert cluster.client().batches() == []
+
+
+@pytest.mark.long
+def test_flower(cluster, project):
+    pip = sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--no-compile"
+    subprocess.run([*pip, "--target", project.folder, *FLOWER], check=True)
+    project.write({"tasks.py": TASKS + LOUD})
+    cluster.environment["FLOWER_UNAUTHENTICATED_API"] = "true"
+    cluster.scheduler()
+    cluster.worker()
+    port, node = free_port(), f"isthmus@{socket.gethostname()}"
+    project.start("-m", "celery", "-A", "tasks", "flower", "--address=127.0.0.1", f"--port={port}")
+
+    def page(path, body=None):
+        connection = HTTPConnection("127.0.0.1", port, timeout=DEADLINE_SECONDS)
+        try:
+            connection.request("GET" if body is None else "POST", path, body and json.dumps(body))
+            response = connection.getresponse()
+            return response.read().decode() if response.status == 200 else "{}"
+        except ConnectionRefusedError:
+            return "{}"
+        finally:
+            connection.close()
+
+    def api(path, body=None):
+        return json.loads(page(f"/api/{path}", body))
+
+    def send(name, *args):
+        return api(f"task/async-apply/tasks.{name}", {"args": args})["task-id"]
+
+    def reached(task, state):
+        eventually(lambda: api(f"task/info/{task}").get("state") == state, f"Flower shows {state}")
+        return api(f"task/info/{task}")
+
+    parts = {"stats", "registered", "active_queues", "conf"}
+    eventually(lambda: api("workers").get(node, {}).keys() >= parts, "Flower has inspected the worker")
+    eventually(lambda: api("workers?status=1") == {node: True}, "it is online")
+    eventually(lambda: send("note", "early") and api("tasks"), "Flower has enabled events")
+    assert reached(send("loud", 2), "SUCCESS")["result"] == "0.5"
+    assert "ZeroDivisionError" in reached(send("loud", 0), "FAILURE")["traceback"]
+    long = send("long")
+    assert reached(long, "STARTED")["worker"] == node
+    eventually(lambda: long in page(f"/worker/{node}"), "the worker's page shows the running task")
+    eventually(lambda: f'executing_tasks{{worker="{node}"}} 1.0' in page("/metrics"), "it is counted")
+    api(f"task/revoke/{long}?terminate=true", "")
+    reached(long, "REVOKED")
+    cluster.kill("scheduler")
+    cluster.scheduler()
+    eventually(lambda: send("note", "anew") and "anew" in page("/api/tasks"), "Flower has connected again")
+    cluster.kill("worker")
+    eventually(lambda: api("workers?status=1") == {node: False}, "it is offline")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import os
+import socket
 import sys
 import time
 from uuid import uuid4
@@ -118,6 +119,30 @@ def test_countdown_expiry_and_rate(bakery, monkeypatch):
 
 
 @pytest.mark.full
+def test_inspection_needs_neither_a_slot_nor_the_gil(bakery, client):
+    control, node = bakery.app.control, f"isthmus@{socket.gethostname()}"
+    inspect = control.inspect(timeout=3)
+    assert "paced [rate_limit=5/s]" in inspect.registered()[node]
+    assert "spin [acks_late=True]" in inspect.registered("acks_late")[node]
+    assert inspect.conf()[node]["worker_send_task_events"] is True
+    busy = [started(bakery, bakery.hold.apply_async(queue="oven")), started(bakery, bakery.spin.delay())]
+    try:
+        client.topic(f"celery/questions/{APP}/{socket.gethostname()}").publish("no question").result()
+        active = {one["id"]: (one["name"], one["args"], one["hostname"]) for one in inspect.active()[node]}
+        assert active == {busy[0].id: ("hold", [], node), busy[1].id: ("spin", [], node)}
+        stats = inspect.stats()[node]
+        assert stats["total"]["spin"] == 1
+        assert stats["pool"]["max-concurrency"] == len(stats["pool"]["processes"]) == 2
+        assert control.ping() == [{node: {"ok": "pong"}}]
+        assert control.inspect(node.replace("isthmus@", "celery@")).ping() == {"ok": "pong"}
+        assert control.ping(["isthmus@elsewhere"]) == []
+        assert {"celery", "oven"} <= {one["name"] for one in inspect.active_queues()[node]}
+    finally:
+        bakery.note(busy[0].id, "go")
+        busy[1].revoke(terminate=True, signal="KILL")
+    eventually(lambda: all(one.ready() for one in busy), "both have ended")
+
+
 def test_time_limits(bakery):
     assert bakery.hold.apply_async(soft_time_limit=1).get(PATIENCE) == "soft"
     key = uuid4().hex
@@ -180,6 +205,19 @@ def test_a_stored_message_and_its_events(bakery, client):
         assert [next(own) for _ in range(3)] == ["task-received", "task-started", "task-succeeded"]
 
 
+def test_a_monitor_gets_the_events_of_its_routing_key(bakery):
+    app, events = bakery.app, []
+    with app.connection() as connection:
+        for key, kinds in {"worker.#": ["online", "heartbeat"], "task.succeeded": ["succeeded"]}.items():
+            receiver = app.events.Receiver(connection, {"*": events.append}, routing_key=key)
+            receiver.wakeup_workers = lambda **_: bakery.clock.delay().get(PATIENCE)
+            captured = receiver.itercapture(timeout=PATIENCE)
+            for kind in kinds:
+                next(captured)
+                assert events.pop()["type"].endswith(kind)
+            captured.close()
+
+
 def test_purge(bakery):
     bakery.clock.apply_async(countdown=3600)
     assert bakery.app.control.purge() == 1
@@ -206,8 +244,9 @@ def test_the_beat_schedule(bakery, client):
 def test_what_needs_celerys_workers_is_refused_by_name(bakery, shared):
     app = bakery.app
     for name, use in {
-        "'ping'": app.control.ping,
-        "'active'": app.control.inspect().active,
+        "'pool_grow'": app.control.pool_grow,
+        "'scheduled'": app.control.inspect().scheduled,
+        "worker_send_task_events": app.control.disable_events,
         "destination": lambda: app.control.revoke("id", destination=["celery@host"]),
         "Broadcast": lambda: bakery.clock.apply_async(queue="all"),
         "worker_direct": lambda: bakery.clock.apply_async(queue="celery@host.dq2"),

@@ -6,6 +6,7 @@ import pickle
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from isthmus_bridge import calls, cancellation, results
+from isthmus_bridge.runtime import shown
 
 if TYPE_CHECKING:
     from isthmus_bridge.errors import Failure
@@ -68,6 +69,7 @@ def of_error(error: BaseException) -> Ending:
         timed_out = error.reason == cancellation.TIMED_OUT
         status, reason = (TIMED_OUT, EXECUTION_TIMEOUT) if timed_out else (CANCELLED, CLIENT_REQUEST)
         return status, reason, "", results.exception_parts(error)[-2:]
+    shown.write_failure(error.error if isinstance(error, OutcomeError) else error)
     if isinstance(error, OutcomeError):
         # A result that is too large raised no exception of the user's, and the detail says everything.
         too_large = error.reason == LIMIT_EXCEEDED

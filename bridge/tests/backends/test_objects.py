@@ -75,8 +75,31 @@ def test_a_celery_task_has_its_retries_and_hooks_on_every_path(
     finally:
         schedule.remove()
         queue.delete()
-    with pytest.raises(ValueError, match="runs on Celery, but"):
-        plain.options(cache=True).submit(shop.add, 1, 2)
+
+
+@pytest.fixture
+def _own_worker(engine: Engine, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.setitem(cluster.environment, "PYTHONPATH", str(engine.folder))
+    worker = cluster.worker(name="own")
+    yield
+    cluster.expected_dead.add("own")
+    worker.terminate()
+    worker.wait(SECONDS)
+
+
+@pytest.mark.engines("celery")
+@pytest.mark.usefixtures("_own_worker")
+def test_what_celery_cannot_take_runs_as_in_earlier_releases(plain: Client, shop: Any) -> None:
+    for view in (plain.options(cache=True), plain.options(concurrency=2, mode="thread")):
+        with pytest.warns(RuntimeWarning, match="only the body .* cache and concurrency"):
+            assert view.submit(shop.add, 1, 2).result(SECONDS) == 3
+    with pytest.warns(RuntimeWarning, match="only the body .* ignore_result"):
+        assert list(plain.map(shop.add.s(1).set(ignore_result=True), [2, 3])) == [3, 4]
+    for function in (shop.mute, shop.mute.s(), partial(shop.mute)):
+        with pytest.warns(RuntimeWarning, match="only the body .* ignore_result"):
+            assert plain.submit(function).result(SECONDS) == shop.mute()
+    with pytest.warns(RuntimeWarning, match="only the body .* ignore_result"):
+        assert plain.compute(dask.delayed(shop.mute)()).result(SECONDS) == shop.mute()
 
 
 @pytest.mark.engines("celery")

@@ -12,6 +12,8 @@ import threading
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from isthmus_bridge.runtime import shown
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -66,6 +68,8 @@ class Guest:
 
     def write(self, kind: int, text: str, most: int) -> None:
         """Add to one kind of its output, of which the last `most` bytes are kept."""
+        if kind != LOG:
+            shown.write(text)
         if self.output is None:
             self.output = {}
         kept = self.output.setdefault(kind, bytearray())

@@ -15,7 +15,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge._limits import LOG_BYTES_PER_TASK_MAX, OUTPUT_BYTES_PER_TASK_MAX
-from isthmus_bridge.runtime import guests, log_records
+from isthmus_bridge.runtime import guests, log_records, shown
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -65,6 +65,9 @@ class Section:
             kept = max(start, end - OUTPUT_BYTES_PER_TASK_MAX)
             # The kinds of these parts have the numbers of the descriptors.
             self.parts.append((descriptor, _RAW, os.pread(descriptor, end - kept, kept), ()))
+            if shown.is_shown(descriptor):
+                # The worker may not have read it yet.
+                continue
             os.ftruncate(descriptor, start)
             os.lseek(descriptor, start, os.SEEK_SET)
 

@@ -34,16 +34,21 @@ def call(
             'call its delay(), or say backend="native" to run only its body'
         )
     why = obstacle(engine, "celery", options)
+    task = function if is_task else signature.app.tasks.get(name)
+    ignores_result = signature["options"].get("ignore_result") or getattr(task, "ignore_result", False)
+    if not why and not options.backend and ignores_result and not signature.get("subtask_type"):
+        why = "it has ignore_result, so Celery would never report its end"
     if not why:
         return function if is_plain else Message(signature, args, kwargs), tied_to("celery", options)
-    if options.backend is None and not obstacle(engine, "celery", TaskOptions()):
-        raise ValueError(
-            f"the Celery task {name} runs on Celery, but {why}: leave the option out, or say "
-            'backend="native" to run only its body'
-        )
+    has_celery = not obstacle(engine, "celery", TaskOptions())
+    advice = (
+        "Its delay() sends it to Celery"
+        if has_celery
+        else 'With the backend "celery://module:app", it runs as after delay()'
+    )
     warn(
         f"only the body of the Celery task {name} runs, without its retries, signals, time limits and queue, "
-        f'because {why}. With the backend "celery://module:app", it runs as after delay()'
+        f"because {why}. {advice}"
     )
     if is_task:
         return function if is_plain else partial(function, *args, **kwargs), options

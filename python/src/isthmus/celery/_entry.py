@@ -10,6 +10,8 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from isthmus_bridge.runtime import shown
+
 from .. import ClusterError, current
 from .._base import limits
 from ._letters import PRIORITY_MAX, Letter
@@ -30,7 +32,7 @@ def attach(app: Any, address: str, keys: str | None, settings: Settings, *, is_w
     from . import _beat, _control, _link, _transport
 
     link = _link.Link(
-        app, address, keys, settings, _link.Calls(run, recover, probe, release), is_worker=is_worker
+        app, address, keys, settings, _link.Calls(run, recover, probe, release, inspect), is_worker=is_worker
     )
     _transport.replace_broker(link)
     _control.replace_control(link)
@@ -55,6 +57,7 @@ def _worker(settings: Settings) -> Worker:
         from isthmus_bridge.state import move_to_new_process
 
         move_to_new_process(f"the Celery app {name} needs a process that has loaded no app")
+    shown.ask()
     try:
         from ._worker import Worker
 
@@ -93,6 +96,12 @@ def release(settings: Settings, queue: str, data: bytes) -> None:
 def probe(settings: Settings) -> None:
     """Raise the reason why this worker cannot run the app's tasks."""
     _worker(settings).link.client()
+
+
+def inspect(settings: Settings, command: str, arguments: dict[str, Any]) -> Any:
+    """Answer a command of `celery inspect` that needs only the app."""
+    probe(settings)
+    return _worker(settings).inspect(command, arguments)
 
 
 def tick(settings: Settings, entry: dict[str, Any]) -> None:

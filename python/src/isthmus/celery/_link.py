@@ -35,6 +35,7 @@ class Calls(NamedTuple):
     recover: Callable[..., None]
     probe: Callable[..., None]
     release: Callable[..., None]
+    inspect: Callable[..., Any]
 
 
 def link_of(app: Any) -> Link | None:
@@ -57,7 +58,7 @@ class Link:
         default = os.environ.get("ISTHMUS_CLIENT_KEY") if self._needs_keys else None
         self.keys = (keys or default) if "tcp://" in address else None
         self.settings = settings
-        self._calls = calls
+        self.calls = calls
         self._is_worker = is_worker
         self.reset()
         _links.add(self)
@@ -118,7 +119,7 @@ class Link:
 
     def put_in_turn(self, queue: str, letter: Letter, rate: Rate) -> None:
         """Let a job put the message when the rate allows. Until then it takes no slot."""
-        call = self._calls.release, self.settings, queue, letter.encode()
+        call = self.calls.release, self.settings, queue, letter.encode()
         options = {"retries": limits.CELERY_RELEASE_RETRIES, "backoff": 1, **placement(self.settings, queue)}
         self.ask(lambda client: client.enqueue(*call, rate=rate, keep=0, **options))
 
@@ -142,16 +143,16 @@ class Link:
         if not self._is_worker or handle.status().served_by is None:
             dead = handle.dead_letters
             dead.serve(
-                partial(self._calls.recover, settings, queue), name=dead.name, **placement(settings, queue)
+                partial(self.calls.recover, settings, queue), name=dead.name, **placement(settings, queue)
             )
             options = {"name": handle.name, "backend": "native", **settings["queues"].get(queue, {})}
-            handle.serve(partial(self._calls.run, settings, queue), idempotent=False, **options)
+            handle.serve(partial(self.calls.run, settings, queue), idempotent=False, **options)
         self._served[queue] = handle
 
     def _probe(self, client: Client, queue: str) -> None:
         """A worker without the app cannot reach its result backend, so the sender would never hear of it."""
         options = {"key": queue_name(self.settings, queue), **placement(self.settings, queue)}
-        job = client.enqueue(self._calls.probe, self.settings, keep=limits.CELERY_PROBE_SECONDS, **options)
+        job = client.enqueue(self.calls.probe, self.settings, keep=limits.CELERY_PROBE_SECONDS, **options)
         threading.Thread(target=_report, args=(job,), name="isthmus-celery-probe", daemon=True).start()
 
 

@@ -40,6 +40,11 @@ def of_time_limit(task_id: object) -> str:
     return _name("overdue", str(task_id))
 
 
+def of_events(app: str) -> str:
+    """The mark of an app for which a monitor has enabled the events of tasks."""
+    return _name("events", app)
+
+
 def revoke(client: Client, marks: list[str], signal: int) -> None:
     """When this returns, no task with one of these marks starts. Running ones get `signal`, unless 0."""
     until = int(time.time()) + limits.CELERY_REVOKED_SECONDS

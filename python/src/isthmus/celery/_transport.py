@@ -1,4 +1,4 @@
-"""A transport of kombu that only sends. Celery builds, routes and serializes its messages as always."""
+"""A transport of kombu that receives only events. Celery builds, routes and serializes as always."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import contextlib
 import re
 import threading
 import time
-from functools import cached_property
+from functools import cached_property, partial
+from queue import Empty
 from typing import Any
 
 import kombu
@@ -16,6 +17,7 @@ from kombu.transport import virtual
 from kombu.utils import json
 
 from . import _checks
+from ._events import Feed
 from ._letters import PRIORITY_MAX, Letter
 from ._link import Link
 from ._settings import NotSupported
@@ -115,6 +117,9 @@ class _Channel(virtual.Channel):  # type: ignore[misc]
             return sorted(found)
         raise ValueError(f"none of task_queues is bound to the exchange {exchange!r} with {routing_key!r}")
 
+    def queues_of_event(self, exchange: str, routing_key: str) -> list[str]:
+        return list(self._lookup(exchange, routing_key))
+
     def typeof(self, exchange: str, default: str = "direct") -> Any:
         try:
             return super().typeof(exchange, default)
@@ -129,16 +134,45 @@ class _Channel(virtual.Channel):  # type: ignore[misc]
     def _purge(self, queue: str) -> int:
         return self.link.ask(lambda client: self.link.queue(client, queue).purge())
 
-    def basic_consume(self, *_: Any, **__: Any) -> None:
+    def basic_consume(self, queue: str, *arguments: Any, **options: Any) -> None:
+        if {one.exchange for one in self.state.queue_bindings(queue)} != {self.link.app.conf.event_exchange}:
+            self.basic_get()
+        self.connection.feed = self.connection.feed or self.link.ask(partial(Feed, self.link))
+        super().basic_consume(queue, *arguments, **options)
+
+    def basic_get(self, *_: Any, **__: Any) -> None:
         raise NotSupported(
-            "celery worker, celery events, Flower and other consumers cannot read from Isthmus: "
+            "celery worker and other consumers of tasks cannot read from Isthmus: "
             "`isthmus worker` runs this app's tasks, and the dashboard shows them"
         )
-
-    basic_get = basic_consume
 
 
 class _Transport(virtual.Transport):  # type: ignore[misc]
     Channel = _Channel
     driver_type = driver_name = "isthmus"
     link: Link
+    feed: Feed | None = None
+
+    def drain_events(self, _connection: Any, timeout: float | None = None) -> None:
+        if self.feed is None:
+            raise NotSupported("this connection has no consumer of events, and nothing else arrives on it")
+        deadline, queues = time.monotonic() + (timeout or 0), set[str]()
+        while not queues:
+            try:
+                event = self.feed.get(timeout and max(0, deadline - time.monotonic()))
+            except Empty:
+                raise TimeoutError from None
+            exchange, key = self.link.app.conf.event_exchange, event["type"].replace("-", ".")
+            queues = self._callbacks.keys() & self.channels[0].queues_of_event(exchange, key)
+        route = {"exchange": exchange, "routing_key": key}
+        message = {"body": json.dumps(event), "content-type": "application/json", "content-encoding": "utf-8"}
+        for queue in queues:
+            self._deliver(
+                {**message, "properties": {"delivery_tag": kombu.uuid(), "delivery_info": route}}, queue
+            )
+
+    def close_connection(self, connection: Any) -> None:
+        feed, self.feed = self.feed, None
+        if feed is not None:
+            feed.close()
+        super().close_connection(connection)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 import signal
@@ -23,6 +24,7 @@ from celery.result import denied_join_result
 from celery.utils.imports import symbol_by_name
 from celery.utils.time import rate
 from celery.worker import state
+from celery.worker.control import Panel
 from celery.worker.strategy import hybrid_to_proto2
 from kombu.serialization import prepare_accept_content
 from kombu.utils import json
@@ -62,12 +64,14 @@ class Worker:
         self._environment = dict(os.environ.items() - environment.items())
         self._path = [entry for entry in sys.path if entry not in path]
         self._folder = os.getcwd()
+        self._streams = sys.stdout, sys.stderr
         self._accept = prepare_accept_content(app.conf.accept_content)
         self._limits = app.conf.task_soft_time_limit, app.conf.task_time_limit
-        self._events = None
-        if app.conf.worker_send_task_events:
-            self._events = app.events.Dispatcher(app.connection_for_write(), hostname=self.hostname)
-        self._guard = Guard(self.link.address, self.link.keys)
+        self._events = app.events.Dispatcher(app.connection_for_write(), hostname=self.hostname)
+        self._events_known_until = 0.0
+        registered = [str(one) for one in Panel.data["registered"](self)]
+        self._guard = Guard(self.link.address, self.link.keys, settings["app"], registered)
+        self._total: dict[str, int] = {}
         self._revocations = _marks.Revocations()
         self._request: Any = None
         self._marks: list[str] = []
@@ -83,7 +87,17 @@ class Worker:
         trace.setup_worker_optimizations(app, hostname)
         signals.celeryd_init.send(sender=hostname, instance=self, conf=app.conf, options={})
         signals.worker_init.send(sender=self)
-        app.log.setup(settings["loglevel"], settings["logfile"], colorize=False, hostname=hostname)
+        redirects, real = (
+            (app.conf.worker_redirect_stdouts, app.conf.worker_redirect_stdouts_level),
+            sys.stdout,
+        )
+        app.log.setup(
+            settings["loglevel"], settings["logfile"], *redirects, colorize=False, hostname=hostname
+        )
+        # Celery's stream lacks these, and tasks that were written for earlier releases may use them.
+        for name in ("buffer", "encoding", "errors", "fileno", "reconfigure"):
+            if hasattr(real, name) and not hasattr(sys.stdout, name):
+                setattr(sys.stdout, name, getattr(real, name))
         signals.celeryd_after_setup.send(sender=hostname, instance=self, conf=app.conf)
         app.loader.init_worker_process()
         if "django.db" in sys.modules:
@@ -96,15 +110,23 @@ class Worker:
         if signal.getsignal(signal.SIGUSR1) != self._interrupt:
             os.environ.update(self._environment)
             os.chdir(self._folder)
+            sys.stdout, sys.stderr = self._streams
             sys.path[:0] = [entry for entry in self._path if entry not in sys.path]
             signal.signal(signal.SIGUSR1, self._interrupt)
             signal.signal(signal.SIGTERM, self._interrupt)
             keep_for_session()
         self.app.set_current()
 
+    def inspect(self, command: str, arguments: dict[str, Any]) -> Any:
+        """Celery's own answer, in the plain values that its broker would carry."""
+        self.enter()
+        self._guard.start()
+        return json.loads(json.dumps(Panel.data[command](self, **arguments)))
+
     def run(self, queue: str, letter: Letter) -> None:
         """Run the task of a message, unless it is revoked or has to wait."""
         request = self._open(queue, letter)
+        self._guard.start()
         if request is None or self._is_revoked(request):
             return None
         if letter.is_early:
@@ -113,7 +135,7 @@ class Worker:
         if per_second and not letter.has_turn and not self.app.conf.worker_disable_rate_limits:
             pace = Rate(f"celery/{request.type}", 1, per=1 / per_second)
             return self.link.put_in_turn(queue, letter, pace)
-        if _log.isEnabledFor(logging.INFO) or self._events:
+        if _log.isEnabledFor(logging.INFO) or self._events.enabled:
             self._announce(request)
         signals.task_received.send(sender=self, request=request)
         self._request = request
@@ -135,16 +157,19 @@ class Worker:
         soft, hard = pool["soft_timeout"] or self._limits[0], pool["timeout"] or self._limits[1]
         start, request = time.monotonic(), self._request
         pool["accept_callback"](os.getpid(), start)
+        name = str(request.name)
+        self._total[name] = self._total.get(name, 0) + 1
         try:
             with denied_join_result():
                 try:
                     self._on_soft_limit = partial(pool["timeout_callback"], True, soft)
                     limited = float(soft or 0), float(hard or 0)
-                    self._guard.watch(Watched(str(request.id), start, *limited, self._marks))
+                    watched = Watched(str(request.id), start, *limited, self._marks, _about(request))
+                    self._guard.watch(watched, self._total)
                     outcome = self._trace(request)
                 finally:
                     self._on_soft_limit = None
-                    self._guard.watch(None)
+                    self._guard.watch(None, self._total)
         except Exception:
             pool["error_callback"](ExceptionInfo())
         else:
@@ -219,8 +244,16 @@ class Worker:
             else:
                 signals.task_unknown.send(sender=self, message=message, exc=error, name=name, id=task_id)
             return None
+        self._look_for_monitors()
         self._marks = [_marks.of_id(task_id), *_marks.of_stamps(request.stamps)]
         return request
+
+    def _look_for_monitors(self) -> None:
+        now = time.monotonic()
+        if now >= self._events_known_until and not self.app.conf.worker_send_task_events:
+            mark = _marks.of_events(self.link.settings["app"])
+            self._events.enabled = bool(self.link.ask(lambda client: client.counter(mark).get()))
+            self._events_known_until = now + limits.CELERY_EVENTS_POLL_SECONDS
 
     def _revoking_signal(self) -> int | None:
         return self.link.ask(lambda client: self._revocations.signal(client, self._marks))
@@ -245,6 +278,15 @@ class Worker:
         request.send_event(
             "task-received", **about, **{one: request.request_dict.get(one) for one in headers}
         )
+
+
+def _about(request: Any) -> str:
+    """The entry for `inspect active` with the arguments as text, and their values if JSON has them."""
+    about = request.info(safe=True)
+    if len(request.message.body) <= limits.CELERY_ACTIVE_BYTES_MAX:
+        with contextlib.suppress(Exception):
+            return str(json.dumps([about, {"args": request.args, "kwargs": request.kwargs}]))
+    return str(json.dumps([about, {}]))
 
 
 def _fail(request: Any, error: Exception) -> None:
