@@ -29,9 +29,11 @@ from isthmus_bridge.adapters import DASK
 from isthmus_bridge.backends import base, dask_local, dask_port, dask_tls, demands
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.carrying import boot_text, carried
+from isthmus_bridge.backends.dask_claims import CLAIMS_TEXT
 from isthmus_bridge.backends.dask_local import CLUSTER_DEFAULTS
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
+from isthmus_bridge.drivers import of_dask
 from isthmus_bridge.tied.dask_graphs import MARK, is_graph
 
 if TYPE_CHECKING:
@@ -53,62 +55,6 @@ _NAMES = {"GPU": "gpu", "MEMORY": "memory"}
 """Our names for the resources that Dask's documentation suggests."""
 
 _WORKER_DIED = "the Dask worker that ran it died, or was killed at its memory limit; its log says which"
-
-_CLAIMS_TEXT = """
-import asyncio
-import collections
-from distributed.diagnostics.plugin import SchedulerPlugin
-
-FORGOTTEN_MAX = 10_000
-
-class Claims(SchedulerPlugin):
-    name = plugin_name
-    idempotent = True
-
-    async def start(self, scheduler):
-        self.claimed = set()
-        self.forgotten = collections.deque()
-        self.left_out = {}
-        self.tasks = scheduler.tasks
-        scheduler.handlers["isthmus_await"] = self.await_keys
-        scheduler.handlers["isthmus_claim"] = self.claim
-        scheduler.handlers["isthmus_claimed"] = self.which
-        scheduler.handlers["isthmus_leave_out"] = self.leave_out
-        scheduler.handlers["isthmus_resources"] = lambda: [w.resources for w in scheduler.workers.values()]
-
-    def claim(self, name):
-        # A worker may begin a task that was just cancelled and forgotten.
-        if name in self.claimed or f"{name}-run" not in self.tasks:
-            return None
-        self.claimed.add(name)
-        return list(self.left_out.pop(name, ()))
-
-    def leave_out(self, places):
-        for name in places.keys() - self.claimed:
-            self.left_out.setdefault(name, set()).update(places[name])
-        return self.which(places)
-
-    def which(self, names):
-        return [name for name in names if name in self.claimed]
-
-    async def await_keys(self, keys, seconds):
-        # The client that has submitted them may have told its backend first.
-        while any(key not in self.tasks for key in keys):
-            if seconds <= 0:
-                return False
-            await asyncio.sleep(0.01)
-            seconds -= 0.01
-        return True
-
-    def transition(self, key, start, finish, *args, **kwargs):
-        if finish == "forgotten":
-            name = str(key).removesuffix("-run")
-            self.left_out.pop(name, None)
-            # Dask also forgets a running task that has lost its arguments, before its backend hears of it.
-            self.forgotten.append(name)
-            if len(self.forgotten) > FORGOTTEN_MAX:
-                self.claimed.discard(self.forgotten.popleft())
-"""
 
 _WORKER_TEXT = """
 import types
@@ -178,7 +124,7 @@ class _Plugin(_RemoteExpression, WorkerPlugin):  # type: ignore[misc]
 
 class _Claims(_RemoteExpression, SchedulerPlugin):  # type: ignore[misc]
     # Dask keeps a plugin of the same name, and a scheduler may have that of another release.
-    name = f"isthmus-claims-{zlib.crc32(_CLAIMS_TEXT.encode()):08x}"
+    name = f"isthmus-claims-{zlib.crc32(CLAIMS_TEXT.encode()):08x}"
     idempotent = True
 
 
@@ -210,6 +156,7 @@ class DaskBackend(GroupingBackend):
         self._client: Any = None
         self._cluster: Any = None
         self._threads = 0
+        self._for_drivers: dict[str, str] = {}
         self._machines: list[dict[str, float]] = []
         self._spelling: dict[str, str] = {}
         """Dask's own name of each resource."""
@@ -235,7 +182,7 @@ class DaskBackend(GroupingBackend):
         try:
             self.check(client.get_versions())
             client.register_plugin(
-                _Claims("exec(text, globals()) or Claims()", text=_CLAIMS_TEXT, plugin_name=_Claims.name)
+                _Claims("exec(text, globals()) or Claims()", text=CLAIMS_TEXT, plugin_name=_Claims.name)
             )
             package = carried()
             text = boot_text() + _WORKER_TEXT
@@ -247,6 +194,7 @@ class DaskBackend(GroupingBackend):
             client.run_on_scheduler(_RemoteExpression(install, text=boot_text(), package=tuple(package)))
             self._threads = sum(client.nthreads().values())
             client.sync(self._count_resources, client)
+            self._for_drivers = of_dask.environment(client)
         except BaseException:
             client.close()
             raise
@@ -276,6 +224,10 @@ class DaskBackend(GroupingBackend):
     def machines(self) -> list[dict[str, float]]:
         """See `Backend`."""
         return self._machines
+
+    def driver_environment(self) -> dict[str, str]:
+        """See `Backend`."""
+        return self._for_drivers
 
     async def _count_resources(self, client: Any) -> None:
         self._counted = time.monotonic()

@@ -1,0 +1,6 @@
+"""A module beside a script."""
+
+
+def height(place):
+    print("trying", place)
+    return (place - 7) ** 2, place
