@@ -206,7 +206,8 @@ folder(
         .target(name: "CPython"),
         .target(name: "CProcessState"),
         ours(
-            "PythonHost", ["CPython", "CProcessState", "ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
+            "PythonHost",
+            ["CPython", "CProcessState", "CommandHost", "ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
         ours("CommandHost", ["ExecutorRuntime", "Wire", "TaskModel", "Posix"]),
         ours("ExecutorProgram", ["PythonHost", "CommandHost", "ExecutorRuntime", "Posix"]),
     ])
@@ -387,6 +388,10 @@ folder(
             dependencies: [
                 "IsthmusEmbedded", logging, lifecycle, signals,
             ], swiftSettings: settings, linkerSettings: staticRuntimes),
+        // A link to the source of examples/three-engines.
+        .executableTarget(
+            name: "ThreeEngines", dependencies: ["IsthmusEmbedded"], swiftSettings: settings,
+            linkerSettings: staticRuntimes),
         .executableTarget(
             name: "RedisPeer", dependencies: ["Isthmus", "IsthmusRedis"],
             swiftSettings: settings),

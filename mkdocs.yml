@@ -69,6 +69,7 @@ nav:
       - guides/grpc.md
   - Work with Ray, Dask or Celery:
       - guides/moving.md
+      - guides/drivers.md
       - guides/hosted.md
       - guides/backends.md
       - guides/engine-objects.md
@@ -135,6 +136,7 @@ nav:
       - reference/swift-signatures.md
       - reference/object-stores.md
       - reference/backends.md
+      - reference/drivers.md
       - reference/dask.md
       - reference/celery.md
       - reference/batches.md
@@ -178,6 +180,7 @@ nav:
       - internals/services.md
       - internals/shared-executors.md
       - internals/direct-calls.md
+      - internals/drivers.md
       - internals/python-objects.md
       - internals/cache.md
       - internals/redis-broker.md

@@ -31,7 +31,7 @@ case ${1:-} in
     [ "$(nproc --all)" -gt 4 ] || options+=(-Xswiftc -driver-batch-count -Xswiftc 1)
     mkdir -p "$package"
     # Tests find the manual, the Python packages and the virtual environment from the paths of their sources.
-    for name in Sources Tests benchmarks bridge dev docs python .venv; do
+    for name in Sources Tests benchmarks bridge dev docs examples python .venv; do
         ln -sfn "../../$name" "$package/$name"
     done
     manifest=$(cat Package.swift dev/subset.swift dev/quick.swift)
@@ -43,7 +43,7 @@ esac
 listing() { find "$@" -type f -printf '%p %s %T@\n' 2>/dev/null | LC_ALL=C sort || true; }
 inputs="$* ${DEBUG_INFO:-} ${flags[*]} $(swift --version 2>&1)
 $(listing Package.swift dev/build-products.sh dev/*.swift)
-$(listing Sources Tests/Support Tests/Swift benchmarks/[[:upper:]]*)"
+$(listing Sources Tests/Support Tests/Swift examples/three-engines/Sources benchmarks/[[:upper:]]*)"
 state() { { echo "$inputs" && listing "${package:-.}/Package.resolved" $results/ -maxdepth 1; } | sha256sum; }
 stamp=$results/stamps/products
 [ "$(state)" != "$(cat $stamp 2>/dev/null)" ] || exit 0

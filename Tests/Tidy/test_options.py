@@ -62,15 +62,15 @@ def test_the_python_client_writes_all_options() -> None:
         cache_ttl=1,
         cache_refresh=True,
     )
-    # It does not go with an engine.
-    shared = TaskOptions(mode="thread", concurrency=2)
+    # These go neither with a backend nor with each other.
+    shared, driver = TaskOptions(mode="thread", concurrency=2), TaskOptions(drives="ray")
     unset = [
         name
         for name in get_type_hints(Options)
-        if getattr(options, name) == getattr(shared, name) == getattr(TaskOptions(), name)
+        if all(getattr(one, name) == getattr(TaskOptions(), name) for one in (options, shared, driver))
     ]
     assert not unset, "set every option above"
-    written = {**options.fields(), **shared.fields()}
+    written = {**options.fields(), **shared.fields(), **driver.fields()}
     assert {re.sub(r"^resource\..*", RESOURCE, name) for name in written} == declared()
 
 

@@ -311,7 +311,7 @@ ROWS: dict[str, list[Row]] = {
         Row(
             "placement",
             "options(affinity); options(anti_affinity); options(spread); options(backend); options(kind); "
-            "options(fallback); options(backend_options)",
+            "options(fallback); options(backend_options); options(drives)",
             "TaskOptions.placement; TaskOptions.Placement*",
         ),
         Row("name in listings", "options(name)", "TaskOptions.name"),

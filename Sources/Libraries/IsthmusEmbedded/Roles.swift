@@ -30,7 +30,11 @@ public func isthmusBeforeMain() {
     switch Role.resources == nil ? nil : CommandLine.arguments.dropFirst().first.flatMap(Role.init) {
     case .cluster:
         Task.detached {
-            await CommandRunner<BuiltInUp>.run(Array(arguments.drop { $0 == "up" }))
+            if arguments.first == "worker" {
+                await CommandRunner<BuiltInWorker>.run(Array(arguments.dropFirst()))
+            } else {
+                await CommandRunner<BuiltInUp>.run(Array(arguments.drop { $0 == "up" }))
+            }
             exit(0)
         }
         dispatchMain()
@@ -53,10 +57,29 @@ private struct BuiltInUp: AsyncParsableCommand {
 
     func run() async throws {
         log.bootstrap(isEmbedded: true)
-        let own = BuiltInExecutor(
-            command: [try executablePath(), Role.executor.rawValue],
-            bridge: (Role.resources ?? "") + "/isthmus_bridge")
         try await Assembly(scheduler: scheduler, store: store, parts: NoParts())
-            .run(with: worker, isEmbedded: true, own: own)
+            .run(with: worker, isEmbedded: true, own: ownExecutor())
     }
+}
+
+/// `isthmus worker --embedded`, as a backend starts it for its drivers.
+private struct BuiltInWorker: AsyncParsableCommand {
+    @Option var connect: String
+    @Option var name: String
+    @OptionGroup var worker: WorkerOptions
+    @OptionGroup var store: StoreOptions
+    @OptionGroup var log: LogOptions
+    @Flag var embedded = false
+
+    func run() async throws {
+        log.bootstrap(isEmbedded: true)
+        try await Assembly.run(worker, joining: connect, name: name, store: store, own: ownExecutor())
+    }
+}
+
+private func ownExecutor() throws -> BuiltInExecutor {
+    let program = try executablePath()
+    return BuiltInExecutor(
+        command: [program, Role.executor.rawValue], cluster: [program, Role.cluster.rawValue],
+        bridge: (Role.resources ?? "") + "/isthmus_bridge")
 }

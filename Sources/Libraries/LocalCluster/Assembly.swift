@@ -98,6 +98,25 @@ package struct Assembly {
         }
     }
 
+    /// Runs only a worker, until standard input ends.
+    package static func run(
+        _ worker: WorkerOptions, joining scheduler: String, name: String, store: StoreOptions,
+        own: BuiltInExecutor
+    ) async throws {
+        MetricsSystem.bootstrap(MetricsRegistry())
+        var configuration = try worker.configuration(scheduler: scheduler, name: name, own: own)
+        configuration.objects = try store.settings()
+        try worker.addParts(to: &configuration)
+        let service = WorkerService(
+            configuration: configuration, context: nil, logger: Logger(label: "worker"))
+        try await ServiceRunner(isEmbedded: true, logger: Logger(label: "isthmus")).run(
+            [.init(service: service, successTerminationBehavior: .gracefullyShutdownGroup)]
+        ) {
+            try await service.joined()
+            return ""
+        }
+    }
+
     private func group(
         _ configuration: SchedulerConfiguration, in directory: String, _ context: Context,
         isEmbedded: Bool = false, worker: WorkerConfiguration? = nil

@@ -16,7 +16,14 @@ struct PeerDescription {
     let cloudpickle: String?
     /// The name of the backend that runs the worker's tasks; empty if the worker runs them itself.
     let backend: String
+    /// For a driver worker, the name of its engine; otherwise empty.
+    let drives: String
+    /// Whether this backend can start a driver worker.
+    let startsDrivers: Bool
     let connectedAt: Instant
+
+    /// Whether it runs ordinary tasks itself.
+    var isNative: Bool { backend.isEmpty && drives.isEmpty }
 
     init(_ hello: Hello, now: Instant) {
         session = hello.session
@@ -26,6 +33,8 @@ struct PeerDescription {
         python = hello.fields["python"]?.string
         cloudpickle = hello.fields["cloudpickle"]?.string
         backend = hello.fields["backend"]?.string ?? ""
+        drives = hello.fields["drives"]?.string ?? ""
+        startsDrivers = hello.fields["starts_drivers"]?.flag == true
         connectedAt = now
     }
 

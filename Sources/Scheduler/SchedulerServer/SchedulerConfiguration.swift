@@ -41,6 +41,8 @@ package struct SchedulerConfiguration: Sendable {
     /// The names of backends that are expected to join. Tasks that ask for one of them wait for it, for up to
     /// `Limits.backendStartMax`.
     package var expectedBackends: Set<String> = []
+    /// For each engine that hosts workers, what starts its driver worker. It must return at once.
+    package var driverHosts: [String: @Sendable () -> Void] = [:]
     /// How long the results of batches are kept after they were fetched. If it is zero, the session of a lost
     /// client without a name is not kept at all.
     package var resultsRetention = Limits.resultsRetention

@@ -19,6 +19,8 @@ package struct CommandExecutor {
     /// Sessions whose initializer has failed, with the reason.
     private var broken: [SessionID: String] = [:]
     private var environment = inheritedEnvironment()
+    /// For a driver: what to do, before the outcome is sent, if its program has ended by itself.
+    private var driverExited: (() -> Void)?
 
     package init(_ channel: ExecutorChannel) throws(ExecutorError) {
         self.channel = channel
@@ -37,11 +39,7 @@ package struct CommandExecutor {
         channel.ready([Field("kind", .string("command"))])
         while true {
             switch channel.next() {
-            case .function(let function):
-                guard function.kind == .command else { continue }
-                let bytes = function.record.bytes(of: function.definition)
-                definitions[function.session, default: [:]][function.function] = try? NeutralValue(
-                    decoding: bytes)
+            case .function(let function): define(function)
             case .attempt(let attempt): run(attempt)
             case .setup(let setup): run(setup)
             case .forgetSession(let session): (definitions[session], broken[session]) = (nil, nil)
@@ -54,6 +52,23 @@ package struct CommandExecutor {
             case .shutdown: return
             }
         }
+    }
+
+    /// Runs the one attempt of a Python executor that drives an engine, in its folder and environment.
+    package mutating func drive(
+        _ attempt: ReceivedAttempt, calling function: ReceivedFunction, exited: @escaping () -> Void
+    ) {
+        channel.onStop { [wake] _, _ in wake.event.signal() }
+        driverExited = exited
+        define(function)
+        run(attempt)
+    }
+
+    private mutating func define(_ function: ReceivedFunction) {
+        guard function.kind == .command else { return }
+        let bytes = function.record.bytes(of: function.definition)
+        // The attempts of a function report that its definition cannot be read.
+        definitions[function.session, default: [:]][function.function] = try? NeutralValue(decoding: bytes)
     }
 
     private enum Ending {
@@ -113,6 +128,7 @@ package struct CommandExecutor {
         let errors: [UInt8]
         do throws(PosixError) {
             var run = try CommandRun(invocation, path: path)
+            run.showsOutput = driverExited != nil
             ending = try run.finish(grace: grace, wake: wake.event, stop: channel.takeStop)
             (output, errors) = (run.output, run.lastErrors)
         } catch {
@@ -129,6 +145,7 @@ package struct CommandExecutor {
                     "The processes of its worker on \(hostName()) got signal \(signal) while "
                         + "\(invocation.program) ran, as at the end of a batch job.")
             }
+            if (0..<128).contains(status.number) { driverExited?() }
             if invocation.checksStatus, status != .code(0) {
                 throw .failed(invocation.program, status, errors: errors)
             }

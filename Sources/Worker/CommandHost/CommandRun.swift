@@ -13,6 +13,8 @@ struct CommandRun: ~Copyable {
         case tooMuchOutput
     }
 
+    /// Whether standard output is also output of the task, as standard error always is.
+    var showsOutput = false
     private(set) var output: [UInt8] = []
     private var errors: [UInt8] = []
     private let outputPipe: OutputPipe
@@ -93,7 +95,9 @@ struct CommandRun: ~Copyable {
     }
 
     private mutating func read() throws(PosixError) {
+        let shown = output.count
         try Self.read(outputPipe, through: &piece, into: &output)
+        if showsOutput, output.count > shown { StandardStream.output.write(Array(output[shown...])) }
         let known = errors.count
         try Self.read(errorPipe, through: &piece, into: &errors)
         // It is also the output of the task, which its client can follow.

@@ -66,7 +66,13 @@ final class CapturedStream: Sendable {
         if kept - heldFrom.load(ordering: .relaxed) > ExecutorLimits.outputHeldMax { giveBack(upTo: kept) }
     }
 
-    private func giveBack(upTo end: Int) {
+    /// What stays in a file that the worker copies to its own output, which the sticky bit says.
+    private static let shownBytesKept = 9 << 20
+
+    private func giveBack(upTo wanted: Int) {
+        var status = stat()
+        let isShown = unsafe fstat(file.rawValue, &status) == 0 && status.st_mode & 0o1000 != 0
+        let end = isShown ? max(0, wanted - Self.shownBytesKept) : wanted
         let start = heldFrom.exchange(end, ordering: .relaxed)
         if end > start { try? file.punchHole(from: start, count: end - start) }
     }

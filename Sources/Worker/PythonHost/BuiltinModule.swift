@@ -34,6 +34,7 @@ enum BuiltinModule {
                 return try unsafe self.work!.make(work, python)
             }
             if let work = channel.nextWaiting() {
+                DriverCommands.note(work)
                 switch work {
                 case .attempt, .hostEnds: unsafe given = nil
                 case .function, .setup, .forgetSession, .forgetFunction, .devices, .shutdown:
@@ -54,7 +55,7 @@ enum BuiltinModule {
 
     private static func create(_ python: inout Interpreter) throws(PythonError) -> PyRef {
         unsafe work = WorkTuple(bufferType: try AttachmentBuffer.makeType(python))
-        let functions = BuiltinFunctions.all + GuestFunctions.all + PlainValues.all
+        let functions = BuiltinFunctions.all + GuestFunctions.all + PlainValues.all + DriverCommands.all
         // Never freed: the interpreter keeps pointers to both until the process ends.
         let methods = UnsafeMutablePointer<PyMethodDef>.allocate(capacity: functions.count + 1)
         for (index, function) in functions.enumerated() {

@@ -66,7 +66,11 @@ package struct PythonExecutor {
             module = module_from_spec(spec)
             sys.modules['isthmus_bridge'] = module
             spec.loader.exec_module(module)
-            from isthmus_bridge import executor
+            import os
+            if 'ISTHMUS_DRIVES' in os.environ:
+                from isthmus_bridge.drivers import executor
+            else:
+                from isthmus_bridge import executor
             return executor.main
         try:
             _start = _start(\(Self.literal(bridge)))

@@ -17,6 +17,7 @@ package final class BackendService: Service {
 
     private let address: String
     private let arguments: [String]
+    private let worker: [String]
     private let scheduler: String
     private let list: SchedulerList?
     private let logger: Logger
@@ -29,14 +30,15 @@ package final class BackendService: Service {
     ///   - address: the address of the engine, such as `ray://host:10001`.
     ///   - python: the `python` of an environment that has the package `isthmus` and those of the engine.
     ///   - executor: the command that starts an executor; nil: that of the installation.
+    ///   - worker: the command with which the backend starts its driver worker.
     ///   - keys: the key file of this worker; only for `tcp://`.
     ///   - labels: each as `KEY=VALUE`.
     ///   - list: replaces `scheduler` for a worker that gossips.
     package init(
-        address: String, python: String, executor: [String]? = nil, scheduler: String, keys: String?,
-        name: String, labels: [String], list: SchedulerList? = nil, logger: Logger
+        address: String, python: String, executor: [String]? = nil, worker: [String], scheduler: String,
+        keys: String?, name: String, labels: [String], list: SchedulerList? = nil, logger: Logger
     ) throws(WorkerError) {
-        self.address = address
+        (self.address, self.worker) = (address, worker)
         let environment = try PythonEnvironment.probe(Self.python(in: address) ?? python)
         var executor = executor ?? []
         if executor.isEmpty {
@@ -125,6 +127,9 @@ package final class BackendService: Service {
             var output = try BackendOutput(isQuiet: isQuiet)
             let scheduler = list?.current ?? scheduler
             var environment = PythonEnvironment.withoutSecrets()
+            // As an argument, it would end the backend of an earlier release.
+            environment.removeAll { $0.hasPrefix("ISTHMUS_WORKER_COMMAND=") }
+            environment.append("ISTHMUS_WORKER_COMMAND=" + worker.joined(separator: "\n"))
             if let list {
                 environment.removeAll { $0.hasPrefix(ExecutorCommandLine.schedulerVariable) }
                 environment.append("\(ExecutorCommandLine.schedulerVariable)=\(scheduler)")

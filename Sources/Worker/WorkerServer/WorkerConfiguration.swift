@@ -24,6 +24,8 @@ package struct WorkerConfiguration: Sendable {
     package var swift: String?
     /// Whether tasks may run any program as a command.
     package var commands = false
+    /// For a driver worker, the name of its engine; see docs/internals/drivers.md.
+    package var drives: String?
     /// The path of the `isthmus-executor` binary.
     package var executor: String
     /// What makes that binary an executor, if it is other things too.
@@ -61,6 +63,8 @@ package struct WorkerConfiguration: Sendable {
     package var waitsOutOutages = false
     /// The ports at which the ranks of gangs listen, as FIRST-LAST; nil for any.
     package var gangPorts: String?
+    /// Whether the output of all tasks is copied to this process's standard error.
+    package var showsOutput = false
     package var objects = StoreSettings.unbounded
     package var memoryPause = MemoryPause.usual
     package var transfers = TransferAddress.automatic
@@ -116,6 +120,7 @@ extension WorkerConfiguration {
     var shape: WorkerShape {
         var kinds = KindTable<ExecutorTraits?>(repeating: nil)
         if python != nil { kinds[.python] = .python(spares: spares) }
+        if drives != nil { kinds[.python] = ExecutorTraits(isEager: false) }
         if swift != nil { kinds[.swift] = .swift }
         if commands { kinds[.command] = .command }
         var shape = WorkerShape(slots: slots, kinds: kinds, devices: devices.count)

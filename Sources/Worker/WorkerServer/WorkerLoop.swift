@@ -155,6 +155,7 @@ final class WorkerLoop {
         executors.flush(poller)
         connector?.flush(now: now)
         executors.pause(link.outgoing.isBlocked, poller)
+        if core.attemptCount > 0 { selfWatch.output.wasBusy = true }
         endWhenLeft()
     }
 
@@ -163,6 +164,7 @@ final class WorkerLoop {
     private func wakeUp() -> Instant {
         var wakeUp = min(min(core.wakeUp, link.wakeUp), min(link.reportAt, stage.deadline), store.wakeUp)
         if core.attemptCount > 0 { wakeUp = min(wakeUp, min(executors.memoryAt, selfWatch.output.dueAt)) }
+        if selfWatch.output.wasBusy { wakeUp = min(wakeUp, selfWatch.output.dueAt) }
         if let connector { wakeUp = min(wakeUp, connector.wakeUp) }
         return min(wakeUp, min(executors.wakeUp, packages.wakeUp))
     }

@@ -142,8 +142,8 @@ COMBINATIONS = [
 
 def test_every_option_is_crossed():
     crossed = {name for one in COMBINATIONS for name in one.values[2]}
-    # That one needs an engine.
-    assert crossed | {"backend_options"} == set(Options.__annotations__)
+    # Those need an engine.
+    assert crossed | {"backend_options", "drives"} == set(Options.__annotations__)
 
 
 @pytest.mark.parametrize(("way", "effect", "options"), COMBINATIONS)

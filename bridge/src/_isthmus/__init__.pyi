@@ -84,6 +84,12 @@ def end_section() -> None:
 def report_metrics(report: bytes, /) -> None:
     """Send a report of users' metrics to the worker. Any thread may call it."""
 
+def run_command(notes: str, /) -> int:
+    """On a driver worker: if the current task is a command, run and end it, and return 1; otherwise 0.
+
+    If its program exits by itself, the file `notes` is removed before the outcome is sent.
+    """
+
 def detach() -> None:
     """In a forked child: leave the socket to the parent."""
 

@@ -456,7 +456,7 @@ current: list[Executor] = []
 """The executor of this process."""
 
 
-def main() -> None:
+def main(kind: type[Executor] = Executor) -> None:
     """Report that the executor is ready, and run tasks until the worker requests a shutdown."""
     path_order.arrange()
     own_client.lend()
@@ -469,7 +469,7 @@ def main() -> None:
     program_modules.install()
     os.register_at_fork(after_in_child=_isthmus.detach)
     output.flush_at_line_ends()
-    executor = Executor()
+    executor = kind()
     current.append(executor)
     _isthmus.ready(
         (

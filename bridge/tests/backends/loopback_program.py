@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import signal
 import socket
 import subprocess
 import sys
@@ -15,11 +16,12 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from kit.cluster import RELEASE, Cluster
+from kit.cluster import RELEASE, ROOT, Cluster, descendants_of
 
 import isthmus
 
 SECONDS = 120
+PROGRAMS = Path(__file__).with_name("ray_programs")
 
 
 def home() -> str:
@@ -60,6 +62,41 @@ def product() -> Iterator[list[str]]:
     with isthmus.Client(slots=1, swift=RELEASE / "TestFunctions", backends=backends) as client:
         check_a_graph_on_several_engines(client)
         yield [client.options(backend=name).submit(home).result(SECONDS) for name in ("ray", "dask")]
+
+
+@contextlib.contextmanager
+def ray_libraries() -> Iterator[list[str]]:
+    with isthmus.Client(slots=0, backends=["ray?slots=2"], working_dir=PROGRAMS) as client:
+        driving = client.options(drives="ray")
+        search = driving.submit(isthmus.command("python", "tune.py", text=True)).result(2 * SECONDS)
+        assert "best: {'width': 2}" in search.stdout, search
+        total = driving.submit(lambda: __import__("squares").total(100))
+        assert total.result(2 * SECONDS) == sum(number**2 for number in range(100))
+        yield []
+
+
+@contextlib.contextmanager
+def example() -> Iterator[list[str]]:
+    """Kills the worker of the training, as the README of the example does."""
+
+    def is_the_worker(pid: int) -> bool:
+        with contextlib.suppress(OSError):
+            line = Path(f"/proc/{pid}/cmdline").read_bytes()
+            return line.startswith(bytes(built)) and b"--drives\0ray" in line
+        return False
+
+    folder, built = ROOT / "examples/three-engines", (RELEASE / "ThreeEngines").resolve()
+    environment = {name: value for name, value in os.environ.items() if name != "ISTHMUS_BINARY"}
+    environment["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    command = [folder / "run.sh", built]
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as program:
+        assert program.stdout.readline() == "The training begins.\n"
+        [worker] = filter(is_the_worker, descendants_of(program.pid))
+        os.kill(worker, signal.SIGKILL)
+        yield []
+        printed = program.stdout.read()
+    expected = (folder / "README.md").read_text().split("```text\n")[1].split("```")[0]
+    assert (program.returncode, printed) == (0, expected), printed
 
 
 @contextlib.contextmanager

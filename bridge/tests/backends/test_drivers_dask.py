@@ -185,7 +185,10 @@ def test_versions_take_turns_and_others_see_none(plain, bring, tmp_path):
     eventually(lambda: began.exists() or first.done(), "the first has its results", SECONDS)
     second = bring(**shop(tmp_path / "two", 2)).submit(drive, began, end)
     assert {on_dask(plain, settings) for _ in range(5)} == {before}
-    clients = lambda dask_scheduler: sum("worker" not in one for one in dask_scheduler.client_comms)  # noqa: E731
+
+    def clients(dask_scheduler):
+        return sum("worker" not in one for one in dask_scheduler.client_comms)
+
     count = lambda: distributed.get_client().run_on_scheduler(clients)  # noqa: E731
     eventually(lambda: first.done() or on_dask(plain, count) == 3, "the second has connected", SECONDS)
     end.touch()

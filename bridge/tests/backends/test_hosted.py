@@ -15,13 +15,13 @@ from pathlib import Path
 import backend_engines as engines
 import pytest
 from hosted_features import FEATURES
-from kit.cluster import IMPORT_PATH, RELEASE, children_of, descendants_of, eventually, temporary_cluster
+from kit.cluster import IMPORT_PATH, RELEASE, ROOT, children_of, descendants_of, eventually, temporary_cluster
 from kit.ports import free_port
 from kit.scaling import scaling
 from provider_suite import *  # noqa: F403
 from scaling_tasks import Gate
 
-from isthmus import Client, ClusterError, TaskLost, TaskRefused, task
+from isthmus import Client, ClusterError, TaskLost, TaskRefused, get_client, task
 from isthmus._hosting import node
 
 
@@ -141,6 +141,53 @@ def test_a_pool_beside_other_workers_has_gpus_and_survives_a_killed_node(host, s
     assert isinstance(once.exception(120), TaskLost)
     assert (repeated.result(120), gate.entered) == (b"v", 3)
     eventually(lambda: not host.workers() and not scaled.states(), "idle nodes are given back", 120)
+
+
+def test_a_driver_gets_the_cpus_of_nodes_that_wait_for_it(host):
+    engine = host.name
+
+    def on_ray():
+        import ray
+
+        ray.init()
+        return ray.get(ray.util.placement_group([{"CPU": 4}]).ready()).bundle_count
+
+    def on_dask():
+        import distributed
+
+        return distributed.Client().submit(abs, -1).result()
+
+    def wait_for_driver():
+        return get_client().options(drives=engine).submit(on_ray if engine == "ray" else on_dask).result()
+
+    with Client(on=host.address, autoscale=(2, 2), slots=2) as client, client.actor(list) as actor:
+        actor.append(1).result(120)
+        eventually(lambda: len(host.workers()) == 2, "the nodes hold all cpus")
+        workers = set(host.workers())
+        assert client.submit(wait_for_driver).result(120) == 1
+        assert (actor.pop().result(), set(host.workers())) == (1, workers)
+
+
+def test_remote_works_in_a_task_on_ray_and_names_the_option_elsewhere(host):
+    import ray
+
+    @ray.remote
+    def outer():
+        return ray.get(ray.remote(num_cpus=4)(lambda: 7).remote())
+
+    with Client(on=host.address, autoscale=(1, 1), slots=4) as client:
+        future = client.submit(outer)
+        if host.name == "ray":
+            assert future.result(120) == 7
+        else:
+            assert 'drives="ray"' in str(future.exception(120))
+
+
+@pytest.mark.long
+def test_nodes_lend_only_cpus_and_take_them_back(host):
+    program = Path(__file__).with_name("hosted_lending.py")
+    environment = os.environ | {"PYTHONPATH": f"{ROOT}:{ROOT}/Tests"}
+    subprocess.run([sys.executable, program, host.address], env=environment, check=True)
 
 
 PROGRAM = """

@@ -74,6 +74,16 @@ def test_engines_stay_on_loopback_and_leave_the_home_alone(case: str, tmp_path: 
     assert list(home.iterdir()) == []
 
 
+@pytest.mark.starts_ray
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("case", ["example", pytest.param("ray_libraries", marks=pytest.mark.long)])
+def test_whole_programs_run_as_drivers_and_stay_on_loopback(case: str, tmp_path: Path) -> None:
+    require("redis")
+    seen = run_sealed(case, tmp_path)
+    assert (seen["destinations"], seen["lookups_without_route"]) == ([], 0), seen
+    assert set(seen["listening"]) <= LOOPBACK
+
+
 def test_the_namespace_notices_a_careless_program(tmp_path: Path) -> None:
     seen = run_sealed("careless", tmp_path)
     assert seen["listening"] == seen["destinations"] == ["10.199.9.1"]

@@ -24,8 +24,10 @@ from urllib.parse import parse_qsl, urlencode
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.driver import drive
 from isthmus_bridge.backends.loading import load
+from isthmus_bridge.drivers.limits import SLOTS_VARIABLE
 
 from ._backend_worker.channel import SchedulerChannel
+from ._backend_worker.drivers import DriverWorker
 from ._base import limits
 from ._protocol import wire
 from ._transport.addresses import check_address, needs_keys, search_at
@@ -50,6 +52,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         check_address(asked.scheduler, keys, is_awaited=True)
         backend = load(_change_python(asked.address, sys.argv[1:] if arguments is None else arguments))
         channel = SchedulerChannel(partial(search_at, asked.scheduler, keys), _about(asked))
+        channel.serve_drivers = DriverWorker(asked, backend).keep_running
         _heed_signals(channel)
         threading.Thread(target=channel.keep_alive, name="isthmus heartbeats", daemon=True).start()
         if asked.embedded:
@@ -108,6 +111,7 @@ def _about(asked: argparse.Namespace) -> dict[str, wire.FieldValue]:
         "cloudpickle": version("cloudpickle"),
         "python_executable": sys.executable,
         "labels": "\n".join(asked.label),
+        "starts_drivers": os.environ.get(SLOTS_VARIABLE) != "0",
     }
 
 

@@ -226,6 +226,7 @@ class Client(View, Executor):  # type: ignore[misc]
         fallback: False if the task must not run elsewhere when its `backend` is unavailable.
         backend_options: options of the engine that `backend` names: {"runtime_env": {...}} for Ray,
             {"queue": "slow"} for Celery. Such a task never runs elsewhere.
+        drives: "ray", "dask" or "celery": the task's own calls of that library reach the cluster's engine.
         cache: an equal call returns the stored result. True: from the cluster's cache; a path: a directory.
         cache_ttl: with `cache`, a result that is older than so many seconds is computed again.
         cache_refresh: with `cache`, compute the result again, and replace the stored one.

@@ -24,6 +24,7 @@ CONCURRENCY_MAX: Final = 65_536
 ResultCodec = Literal["pickle", "neutral", "raw"]
 Mode = Literal["process", "thread", "asyncio"]
 Kind = Literal["cpu", "io", "dataframe", "ml", "background", "latency", "gpu"]
+_Engine = Literal["ray", "dask", "celery"]
 
 
 ExceptionName = type[BaseException] | str
@@ -53,6 +54,7 @@ class ServeOptions(TypedDict, total=False):
     kind: Kind | None
     fallback: bool | None
     backend_options: Mapping[str, Any] | None
+    drives: _Engine | None
     cache: bool | str | os.PathLike[str] | None
     cache_ttl: Duration | None
     cache_refresh: bool | None
@@ -121,6 +123,7 @@ class TaskOptions:
     role: ActorRole | None = None
     cache_ttl: float | None = None
     cache_refresh: bool | None = None
+    drives: _Engine | None = None
 
     def __post_init__(self) -> None:
         """Refuse invalid values here, and not only at a worker."""
@@ -155,6 +158,22 @@ class TaskOptions:
         set_once(self, "cache_ttl", _checked_ttl(in_seconds(self.cache_ttl)))
         if self.concurrency is not None:
             self._check_concurrency()
+        if self.drives is not None:
+            self._check_driver()
+
+    def _check_driver(self) -> None:
+        _check_choice("drives", self.drives, get_args(_Engine))
+        if self.has_engine:
+            raise ValueError("a driver runs beside its engine, and not in it: leave out the option backend")
+        if self.is_concurrent:
+            raise ValueError(
+                "each driver has a process of its own: leave out the option concurrency, or use an actor"
+            )
+        if self.cache:
+            raise ValueError(
+                "the result of a driver cannot be cached, because Isthmus does not see what its engine "
+                "reads: say cache=False"
+            )
 
     def _check_concurrency(self) -> None:
         _check_integer("concurrency", self.concurrency, 1, CONCURRENCY_MAX + 1)
@@ -235,6 +254,7 @@ class TaskOptions:
             "kind": self.kind,
             "fallback": self.fallback,
             "backend_options": self.backend_options,
+            "drives": self.drives,
             "quiet": self.quiet or None,
         }
         fields: dict[str, FieldValue] = {n: value for n, value in values.items() if value is not None}

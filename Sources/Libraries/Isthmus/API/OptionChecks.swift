@@ -144,6 +144,9 @@ extension TaskOptions.Resources {
 extension TaskOptions.Placement {
     fileprivate var problem: String? {
         if backend == "" { return "backend is the name of one, as \"ray\", or \"native\"; not \"\"" }
+        if let drives, !["ray", "dask", "celery"].contains(drives) {
+            return "drives is one of ray, dask, celery, not \"\(drives)\""
+        }
         if let bytes = backendOptions?.utf8.count, bytes > Limits.fieldValueBytesMax {
             return "backendOptions has at most \(Limits.fieldValueBytesMax) bytes, not \(bytes)"
         }

@@ -253,6 +253,9 @@ extension TaskOptions {
         /// Options of the engine that `backend` names, as a JSON object: `{"queue": "slow"}` for Celery, or
         /// `{"runtime_env": {…}}` for Ray. Such a task never runs elsewhere. See docs/reference/backends.md.
         public var backendOptions: String?
+        /// Makes the task, actor, interpreter or command a driver of "ray", "dask" or "celery": its own calls
+        /// of that library reach the engine that the cluster knows. See docs/guides/drivers.md.
+        public var drives: String?
 
         /// Makes a placement. Parameters that are omitted place no restriction.
         public init(
@@ -266,6 +269,12 @@ extension TaskOptions {
             self.kind = kind
             self.fallback = fallback
             self.backendOptions = backendOptions
+        }
+
+        /// Makes the placement of a driver of "ray", "dask" or "celery".
+        public init(drives: String) {
+            self.init()
+            self.drives = drives
         }
 
         /// What kind of work a function does.
@@ -284,6 +293,7 @@ extension TaskOptions {
             add("anti_affinity", antiAffinity)
             if spread { fields.append(Field("spread", .flag(true), matters: true)) }
             if let backend { fields.append(Field("backend", .string(backend), matters: true)) }
+            if let drives { fields.append(Field("drives", .string(drives), matters: true)) }
             if let kind { fields.append(Field("kind", .string(kind.rawValue), matters: true)) }
             if let backendOptions {
                 fields.append(Field("backend_options", .string(backendOptions), matters: true))

@@ -57,7 +57,7 @@ final class MapRun {
             // The name may be that of a registered task, which takes one message for each call.
             && options.placement.backend != "celery" && options.placement.kind != .background
             && (options.timeout == nil || chunkSize != nil) && !options.isConcurrent
-            && function.kind != .command && pool == nil
+            && function.kind != .command && options.placement.drives == nil && pool == nil
         var function = function
         var options = options
         function.isChunked = isChunked

@@ -33,7 +33,8 @@ struct ServiceJob {
         ]
         definition = EncodedValue(.neutral, bytes)
         values = [definition, call].compactMap { $0 }
-        guard function.kind == .python, let session, let loss = try keepCode(of: session, options) else {
+        guard options.needsCode(for: function), let session, let loss = try keepCode(of: session, options)
+        else {
             return
         }
         guard session.shipment.packages == nil else {
@@ -69,11 +70,14 @@ struct ServiceJob {
 }
 
 extension TaskOptions {
+    /// Whether the tasks get the Python code and the environment of their client.
+    func needsCode(for function: TaskFunction) -> Bool { function.kind == .python || placement.drives != nil }
+
     /// The options of a served function, of whose tasks `limit` may be unfinished. Coroutines share an
     /// executor up to that number, because they would otherwise take a slot each.
     func serving(_ function: TaskFunction, limit: Int?) -> TaskOptions {
         guard let limit, limit > 1, concurrency == nil, mode == .asyncio, function.kind != .command,
-            (placement.backend ?? "native") == "native"
+            (placement.backend ?? "native") == "native", placement.drives == nil
         else { return self }
         var options = self
         options.concurrency = min(limit, Int(Limits.concurrencyMax))

@@ -377,9 +377,11 @@ extension ClientSession {
     func wrote(_ sequence: UInt64) { state.withLock { $0.written = sequence } }
 
     func started(_ sequences: [UInt64]) {
-        state.withLock { state in
+        let entries = state.withLock { state in
             for sequence in sequences { state.entries[sequence]?.isStarted = true }
+            return sequences.compactMap { state.entries[$0]?.entry }
         }
+        for entry in entries { forwarder.started(entry, in: self) }
     }
 
     /// Returns the task, unless its outcome was already known or is not wanted any more.

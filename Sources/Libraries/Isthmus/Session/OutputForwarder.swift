@@ -6,7 +6,7 @@ import TaskModel
 import Wire
 
 /// Prints the output of tasks in the order in which they ended. Each line is prefixed with the name of its
-/// task, unless an interpreter has written it. Their log records go to the client's logger.
+/// task, unless an interpreter or a driver has written it. Their log records go to the client's logger.
 ///
 /// Printing has a queue of its own, because the reader of the terminal may be slow and the client's loop
 /// must never wait for it.
@@ -31,6 +31,8 @@ final class OutputForwarder: Sendable {
     /// How much of both streams of running calls of interpreters is printed already.
     private let live = Mutex<[TaskID: [Int]]>([:])
 
+    private let drivers = DriverOutput()
+
     init(_ settings: ClientSettings) {
         prints = settings.forwardOutput
         printsInterpreters = settings.forwardsInterpreters
@@ -41,9 +43,10 @@ final class OutputForwarder: Sendable {
     func arrived(_ outcome: ReceivedOutcome, of entry: TaskEntry) {
         let isPlain = printsInterpreters && entry.options.isOfInterpreter
         guard prints || isPlain || logger != nil else { return }
+        if follows(entry), !show(drivers.rest(outcome, of: entry.id)) { state.withLock { $0.dropped += 1 } }
         let shown = isPlain ? live.withLock { $0.removeValue(forKey: entry.id) } : nil
         if outcome.parts.count == 1, outcome.parts[0].kind == .value { return }
-        let isRepeated = isPlain && outcome.head.reason == .dependencyFailed
+        let isRepeated = follows(entry) || isPlain && outcome.head.reason == .dependencyFailed
         let texts = ((prints || isPlain) && !isRepeated ? outcome.parts : []).compactMap { part -> Text? in
             switch part.kind {
             case .standardOutput: Text(.output, part.bytes.array, after: shown?[0] ?? 0)
@@ -75,6 +78,24 @@ final class OutputForwarder: Sendable {
             }
             show(texts, isPlain ? nil : name, bytes)
         }
+    }
+
+    func started(_ entry: TaskEntry, in session: ClientSession) {
+        if follows(entry) { drivers.follow(entry, in: session) }
+    }
+
+    private func follows(_ entry: TaskEntry) -> Bool {
+        prints && entry.options.placement.drives != nil && entry.options.role == nil
+    }
+
+    /// Prints output of a driver. Returns false if too much is waiting for the terminal.
+    func show(_ pieces: [OutputPiece]) -> Bool {
+        let bytes = pieces.reduce(0) { $0 + $1.bytes.count }
+        guard bytes > 0, state.withLock({ $0.bytes }) <= Limits.forwardedBytesMax else { return bytes == 0 }
+        state.withLock { $0.bytes += bytes }
+        let texts = pieces.map { Text($0.kind == .standardError ? .error : .output, $0.bytes, after: 0) }
+        queue.async { self.show(texts, nil, bytes) }
+        return true
     }
 
     func offsets(of task: TaskID) -> [Int] { live.withLock { $0[task] } ?? [0, 0] }

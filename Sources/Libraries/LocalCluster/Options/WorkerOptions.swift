@@ -23,12 +23,18 @@ package struct WorkerOptions: ParsableArguments {
     @Flag(help: "Let tasks run any program as a command. A worker with Python always does.")
     var commands = false
 
+    @Flag(help: "Also write the output of all tasks to standard error. Default: ISTHMUS_SHOW_OUTPUT=1.")
+    var showOutput = false
+
     @Option(
         help: ArgumentHelp(
             "Another engine that runs tasks which ask for it, for example dask, ray://HOST:10001 or "
                 + "celery://MODULE:APP; may be repeated. Its packages are in the environment of --python.",
             valueName: "address"))
     var backend: [String] = []
+
+    /// Given by `isthmus_bridge.drivers.supervisor`, which also prepares the environment.
+    @Option(help: .private) var drives: String?
 
     @Option(
         help: ArgumentHelp(
@@ -135,6 +141,11 @@ package struct WorkerOptions: ParsableArguments {
     package static func port(_ text: String) throws -> UInt16 {
         guard let port = UInt16(text) else { throw ValidationError("give a port up to \(UInt16.max)") }
         return port
+    }
+
+    private static func isOn(_ text: String) throws -> Bool {
+        guard text == "0" || text == "1" else { throw ValidationError("give 1 or 0") }
+        return text == "1"
     }
 
     private static func pause(_ text: String) throws -> MemoryPause {
@@ -249,6 +260,7 @@ package struct WorkerOptions: ParsableArguments {
                 "--no-python without --swift leaves nothing to run; for a worker of commands, add --commands",
                 code: .usage)
         }
+        if drives != nil { (configuration.drives, configuration.commands) = (drives, false) }
         configuration.name = name
         configuration.adoptsOrphans = true
         configuration.transfers = transferListen
@@ -260,6 +272,8 @@ package struct WorkerOptions: ParsableArguments {
         if let waitingMax { configuration.waitingMax = waitingMax }
         if let giveUpAfter { configuration.giveUpAfter = giveUpAfter.interval }
         configuration.gangPorts = try gangPorts ?? StoreOptions.variable(GangPorts.variable, GangPorts.parse)
+        configuration.showsOutput =
+            try showOutput || StoreOptions.variable("ISTHMUS_SHOW_OUTPUT", Self.isOn) == true
         configuration.waitsOutOutages = giveUpAfter == nil
         for word in labels {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
@@ -304,10 +318,13 @@ package struct WorkerOptions: ParsableArguments {
         guard let python = try python.choose() else {
             throw CommandFailure("--backend needs a Python: leave --no-python out", code: .usage)
         }
+        let worker =
+            try (own?.cluster ?? [executablePath()]) + ["worker"] + (showOutput ? ["--show-output"] : [])
         return try backend.map { address in
             try BackendService(
-                address: address, python: python, executor: own?.command, scheduler: scheduler, keys: keys,
-                name: name, labels: labels, list: list, logger: Logger(label: "backend"))
+                address: address, python: python, executor: own?.command, worker: worker,
+                scheduler: scheduler,
+                keys: keys, name: name, labels: labels, list: list, logger: Logger(label: "backend"))
         }
     }
 

@@ -39,6 +39,7 @@ package actor EngineProvider: NodeProvider {
         let verb: String
         let name: String?
         let arguments: [String]?
+        let drivers: [String]?
     }
 
     private struct Reply: Decodable {
@@ -91,6 +92,8 @@ package actor EngineProvider: NodeProvider {
     private var settings: EngineSettings?
     private var child: Child?
     private var requests = 0
+    /// The argument of `serveDrivers`. Each request has it, so that a new process learns it too.
+    private var drivers: [String]?
 
     /// - Parameter python: on this machine, with isthmus and the engine's client.
     package init(_ planned: EngineSettings, python: String) {
@@ -109,12 +112,20 @@ package actor EngineProvider: NodeProvider {
     package func stop(_ node: NodeOrder) async throws { _ = try await ask("stop", node) }
     package func list() async throws -> [String] { try await ask("list") }
 
+    /// From now on, the nodes lend their cpus to the engine while a driver runs.
+    /// - Parameter worker: the command that starts the driver worker; empty if another pool starts it.
+    package func serveDrivers(worker: [String]) async {
+        drivers = worker
+        do { _ = try await ask("list") } catch { logger.warning("engine", metadata: ["why": "\(error)"]) }
+    }
+
     private func ask(_ verb: String, _ node: NodeOrder? = nil) async throws -> [String] {
         while settings == nil { try await Task.sleep(for: .milliseconds(10)) }
         let asked = try runningChild()
         requests += 1
         let (id, deadline) = (requests, MonotonicClock.now + .seconds(Limits.engineCallSeconds))
-        try asked.send(Request(id: id, verb: verb, name: node?.name, arguments: node?.arguments))
+        try asked.send(
+            Request(id: id, verb: verb, name: node?.name, arguments: node?.arguments, drivers: drivers))
         while MonotonicClock.now < deadline {
             let status = try asked.process.reap()
             try asked.exchange()

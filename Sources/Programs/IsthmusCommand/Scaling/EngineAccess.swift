@@ -48,6 +48,21 @@ final class EngineAccess: Sendable {
             scaling.pools[row].outlivesScheduler = settings.lasting
             pools.append((provider, settings, ownHost))
         }
+        let worker = [
+            try executablePath(), "worker", "--connect", ClusterPlaces.schedulerAddress(in: directory),
+        ]
+        let byEngine = Dictionary(grouping: pools.map(\.provider)) {
+            String($0.planned.address.prefix { $0 != ":" })
+        }
+        // A driver could read the keys of this scheduler, so an operator who has made keys has to allow it.
+        let runsDrivers = environmentVariable("ISTHMUS_DRIVER_SLOTS").map { $0 != "0" } ?? !hasKeys
+        for (engine, providers) in byEngine where runsDrivers {
+            scheduler.driverHosts[engine] = {
+                for (place, provider) in providers.enumerated() {
+                    Task { await provider.serveDrivers(worker: place == 0 ? worker : []) }
+                }
+            }
+        }
         self.pools = pools
         madeKeys = hasKeys ? nil : scheduler.keysDirectory
     }

@@ -136,7 +136,7 @@ struct ScalingOptions: ParsableArguments {
         let words = CommandLine.arguments
         return zip(words, words.dropFirst()).filter { previous, word in
             withValue.contains(previous[...]) || withValue.contains(word.prefix { $0 != "=" })
-                || ["--no-python", "--commands", "--no-transfer-sharing"].contains(word)
+                || ["--no-python", "--commands", "--show-output", "--no-transfer-sharing"].contains(word)
         }.map(\.1)
     }
 }

@@ -35,7 +35,7 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .backend(.expected): self = .backendExpected
         case .backend(.preferred): self = .backendPreferred
         case .attemptsUnknown: self = .attemptsUnknown
-        case .taskMayHaveRun, .suspendRequested, .suspensionAbandoned: return nil
+        case .taskMayHaveRun, .suspendRequested, .suspensionAbandoned, .backend(.onDemand): return nil
         case .value, .upload, .taskAttached, .sessionKnown, .executorsOutdated, .pause, .gate, .direct:
             return nil
         }

@@ -13,6 +13,8 @@ package enum BackendEvent: Sendable, BitwiseCopyable {
     case substituteDefined(RequirementID, RequirementID)
     /// The engine that the requirement names should join within this time, unless it is already known.
     case expected(UInt8, namedBy: RequirementID, within: Interval)
+    /// Only a worker that is started on demand meets this base. Its tasks wait so long for that worker.
+    case onDemand(RequirementID, within: Interval)
     /// Functions of this kind run in this backend until they have been measured.
     case preferred(UInt8, for: WorkKind)
 }
@@ -27,6 +29,8 @@ extension Scheduler {
         case .expected(let backend, let requirement, let time):
             if !backends[backend].isKnown { backends[backend].startGrace = time }
             backends.know(backend, namedBy: [demands.base(requirement)])
+        case .onDemand(let base, let time):
+            unserved.onDemand[base] = time
         case .preferred(let backend, let kind):
             backends.prefer(backend, for: kind)
         }

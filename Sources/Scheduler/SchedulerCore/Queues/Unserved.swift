@@ -6,7 +6,8 @@
 // likely a name is misspelt, and a task that waits forever would not reveal that. If all workers are known
 // or expected, there is no grace period, and such a task is refused when it is submitted. While there are
 // neither workers nor expected ones, tasks wait without limit, because it is not known yet what the cluster
-// will offer.
+// will offer. A worker that is started *on demand* is the only one for its requirements, and has a grace
+// period of its own.
 //
 // A requirement is added to the list when one of its tasks becomes ready or its last worker leaves. The next
 // `decide` that finds it served or without tasks removes it. So requirements that are served cost nothing.
@@ -23,6 +24,8 @@ struct UnservedRequirements: ~Copyable {
 
     var entries: [Entry] = []
     var expected: [ExpectedWorker] = []
+    /// The bases whose worker is started on demand, with the time that it may take to join.
+    var onDemand: [RequirementID: Interval] = [:]
     private var isListed: [Bool] = []
     /// The requirements of the tasks that an earlier scheduler had accepted. Their grace period does not
     /// begin before `restoredUntil`, because their workers may be starting again too.
@@ -75,8 +78,21 @@ extension Scheduler {
         if !unserved.expected.contains(worker) { unserved.expected.append(worker) }
     }
 
+    private func isOnDemand(_ requirement: RequirementID) -> Bool {
+        !unserved.onDemand.isEmpty && unserved.onDemand[demands.base(requirement)] != nil
+    }
+
+    /// How long tasks with this requirement wait while it is unserved; nil for no limit.
+    private func grace(of requirement: RequirementID) -> Interval? {
+        guard isOnDemand(requirement), !placement.isServed(demands.base(requirement)) else {
+            return settings.unservableGrace
+        }
+        return unserved.onDemand[demands.base(requirement)]
+    }
+
     /// Whether an expected worker could run tasks with this requirement.
     func isExpected(_ requirement: RequirementID) -> Bool {
+        if isOnDemand(requirement) { return false }
         let base = demands.base(requirement)
         for expected in unserved.expected {
             let offer = Offer(provides: [base], resources: expected.resources, labels: expected.labels)
@@ -93,7 +109,7 @@ extension Scheduler {
     /// Whether a task with this requirement is refused when it is submitted.
     func isRefusedAtOnce(_ requirement: RequirementID, now: Instant) -> Bool {
         if backends.isInUse, let isRefused = isRefusedByAbsence(requirement, now: now) { return isRefused }
-        guard settings.unservableGrace == .zero, !placement.isServed(requirement),
+        guard settings.unservableGrace == .zero, !placement.isServed(requirement), !isOnDemand(requirement),
             awaySince(requirement) == nil, unserved.startOfGrace(requirement, now: now) == now
         else { return false }
         return isClusterKnown && !isExpected(requirement)
@@ -124,7 +140,9 @@ extension Scheduler {
             var entry = unserved.entries[position]
             if awaySince(entry.requirement) != nil {
                 entry.since = .distantFuture  // See `fallBack`.
-            } else if let grace = settings.unservableGrace, isTiming, !isExpected(entry.requirement) {
+            } else if let grace = grace(of: entry.requirement), isTiming || isOnDemand(entry.requirement),
+                !isExpected(entry.requirement)
+            {
                 entry.since = min(entry.since, unserved.startOfGrace(entry.requirement, now: now))
                 if !placement.isServed(entry.requirement), now >= entry.since + grace {
                     budget -= refuse(entry.requirement, atMost: budget, now: now, into: &actions)
@@ -164,7 +182,7 @@ extension Scheduler {
         var wakeUp = Instant.distantFuture
         for entry in unserved.entries {
             if let end = endOfWait(entry.requirement) { wakeUp = min(wakeUp, end) }
-            if let grace = settings.unservableGrace { wakeUp = min(wakeUp, entry.since + grace) }
+            if let grace = grace(of: entry.requirement) { wakeUp = min(wakeUp, entry.since + grace) }
         }
         return wakeUp
     }
@@ -172,7 +190,7 @@ extension Scheduler {
     /// When the ready tasks of this requirement will be refused if nothing changes.
     func refusal(of requirement: RequirementID) -> Instant? {
         let since = unserved.since(requirement)
-        guard let grace = settings.unservableGrace, since != .distantFuture else { return nil }
+        guard let grace = grace(of: requirement), since != .distantFuture else { return nil }
         return since + grace
     }
 }

@@ -70,6 +70,8 @@ final class AssignWriter: Part {
             graceMilliseconds: options.graceMilliseconds, dependencies: supplied.count,
             devices: core.devices(of: task), isCounted: isCounted, predecessor: predecessor)
         if core.sharesExecutors { assignment.apply(core.sharingOrder(of: task)) }
+        // Only a Python executor has the client's code and packages, which a command needs as a driver.
+        if assignment.kind == .command, !worker.about.drives.isEmpty { assignment.kind = .python }
         if !client.defined.setups.isEmpty { setUp(client, assignment.kind, on: worker) }
         let isWhole = client.isLasting && worker.store != nil && lineages.needsWholeValue(task, of: client)
         let wholeFlag = isWhole ? Record.needsWholeValue : 0

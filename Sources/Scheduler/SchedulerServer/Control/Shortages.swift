@@ -36,6 +36,9 @@ final class Shortages: Part {
         if let since = core.awaySince(requirement) { return absenceText(requirement, since: since) }
         if let text = enginesOnlyText(requirements[requirement]) { return text }
         let wanted = "it needs a worker with \(requirements.describe(requirements[requirement]))"
+        if case .driver = requirements.base(requirements[requirement]) {
+            return "\(wanted); \(remedy(requirements[requirement]))"
+        }
         if peers.workerCount == 0 {
             return "\(wanted), and none that is expected has it; ask for less, or announce one that has it "
                 + "with --expect"
@@ -58,12 +61,12 @@ final class Shortages: Part {
 
     /// The cause and the cure if a task needs one of the cluster's own workers, and there are only engines.
     private func enginesOnlyText(_ requirement: Requirement) -> String? {
-        let workers = peers.allWorkers()
+        let workers = peers.allWorkers().filter(\.about.drives.isEmpty)
         let names = Set(workers.map(\.about.backend)).sorted()
         guard !names.isEmpty, !names.contains("") else { return nil }
         let cause: String
         switch (requirement, requirements.base(requirement)) {
-        case (_, .backend): return nil
+        case (_, .backend), (_, .driver): return nil
         case (.refined(let demand), _) where demand.needsHost:
             cause = "actors, gangs and tasks with a concurrency need a worker of Isthmus"
         case (.refined(let demand), _) where demand.isNative:
@@ -98,6 +101,7 @@ final class Shortages: Part {
             let have =
                 names.isEmpty ? "no engine is connected" : "connected are \(names.joined(separator: ", "))"
             return "\(have); \(remedy(forBackend: name))"
+        case .driver(let name, let python): return placements.drivers.remedy(name, python: python)
         case .swift(let function):
             return "\(registered(near: function)); check the name, or start a worker with "
                 + "`isthmus worker --swift EXECUTABLE` whose TaskRegistry contains it"
@@ -108,6 +112,9 @@ final class Shortages: Part {
             if able.isEmpty { return remedy(requirements[demand.base]) }
             let missing = missing(demand, of: able)
             let why = missing.isEmpty ? "no single worker has all of it" : missing.joined(separator: ", ")
+            if case .driver = requirements[demand.base] {
+                return "\(why); a driver runs beside its engine, so let its code ask the engine for resources"
+            }
             return "\(why); ask for less, or start a worker that has it (--resource NAME=AMOUNT, --label "
                 + "KEY=VALUE)" + placements.pools.remedy
         }
@@ -115,10 +122,12 @@ final class Shortages: Part {
 
     private func has(_ worker: WorkerPeer, _ base: Requirement) -> Bool {
         switch base {
-        case .pickle(let python): worker.about.backend.isEmpty && worker.about.python == python
-        case .anyPython: worker.about.backend.isEmpty && worker.about.python != nil
+        case .pickle(let python): worker.about.isNative && worker.about.python == python
+        case .anyPython: worker.about.isNative && worker.about.python != nil
         case .backend(let name, let python):
             worker.about.backend == name && (python == nil || worker.about.python == python)
+        case .driver(let name, let python):
+            worker.about.drives == name && (python == nil || worker.about.python == python)
         case .swift(let function): worker.swiftFunctions.contains(function)
         case .command: worker.runsCommands
         case .refined: false
@@ -152,7 +161,7 @@ final class Shortages: Part {
     /// The Python versions of the workers, for example "3.11 (2 workers), 3.12 (1 worker)".
     private func pythonsPresent() -> String {
         var found: [(python: String, workers: UInt32)] = []
-        for worker in peers.allWorkers() where worker.about.backend.isEmpty {
+        for worker in peers.allWorkers() where worker.about.isNative {
             let python = (worker.about.python ?? "no Python") + (worker.isDraining ? ", draining" : "")
             if let place = found.firstIndex(where: { $0.python == python }) {
                 found[place].workers += 1

@@ -17,7 +17,11 @@ final class NodeService: UnstoredService {
         defer { workers = [] }
         guard call.verb == "list" else { throw call.unknownVerb }
         _ = try call.arguments()
-        let rows = workers.map { Self.row($0.status, backend: $0.peer.about.backend) }
+        let rows = workers.map { peer, status in
+            // Clients count the slots of a backend, and those of a driver worker belong to none.
+            let about = peer.about
+            return Self.row(status, backend: about.drives.isEmpty ? about.backend : "\(about.drives)-drivers")
+        }
         let answer = NeutralValue(pairs: [
             "nodes": .array(rows), "expects_more": .bool(expectsMore), "session_labels": .bool(true),
         ])

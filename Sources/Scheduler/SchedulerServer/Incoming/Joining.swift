@@ -174,7 +174,7 @@ final class Joining: Part {
             known: [
                 "slots", "host", "pid", "name", "python", "cloudpickle", "python_executable", "swift",
                 "labels", "gpus", "memory", "life", "backend", "unavailable", "object_memory", "transport",
-                "commands", "hosts",
+                "commands", "hosts", "drives",
             ])
         try placements.checkAvailable(hello)
         try checkUnknown(hello)
@@ -215,6 +215,7 @@ final class Joining: Part {
             returning.noteReturnWithNothing(of: worker)
         }
         TaskAccess.joined(worker, in: tables)
+        placements.drivers.joined(worker)
         returning.recordJoining(of: worker, hello)
         losses.clearBlameIfRejoined(hello)
         watch.applySuspicion(to: worker)
@@ -249,7 +250,7 @@ final class Joining: Part {
     /// client is accepted: its tasks wait, and `explain` says for what.
     private func checkPython(_ about: PeerDescription) throws(HelloRefusal) {
         guard let python = about.python else { return }
-        let workers = peers.allWorkers().filter { $0.about.python != nil && $0.about.backend.isEmpty }
+        let workers = peers.allWorkers().filter { $0.about.python != nil && $0.about.isNative }
         guard !workers.isEmpty else { return }
         let same = workers.filter { $0.about.python == python }
         guard !same.isEmpty else {

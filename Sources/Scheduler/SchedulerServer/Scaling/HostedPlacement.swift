@@ -17,7 +17,7 @@ extension ExpectedOffer {
 extension SchedulerConfiguration {
     fileprivate static let hostingEngines = ["ray", "dask"]
 
-    fileprivate func pools(on engine: String) -> [ExpectedOffer] {
+    func pools(on engine: String) -> [ExpectedOffer] {
         expected.filter { $0.poolLabel != nil && $0.labels.contains(ExpectedOffer.label(ofEngine: engine)) }
     }
 

@@ -69,12 +69,26 @@ final class ActorService: HostedService {
 
     /// What a running task of the caller has written, beyond the bytes that the caller has.
     private func output(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        let arguments = try call.arguments("task", "offsets")
+        let arguments = try call.arguments("task", "offsets", "attempt")
         let offsets = try arguments.numbers("offsets")
         guard let task = try arguments.text("task").flatMap({ TaskID($0) }), task.session == call.id.session,
             offsets.count == 2
         else { throw ServiceFailure(.invalid, "output needs a task of the caller, and two offsets") }
         let pieces = liveOutput(task)
+        if let attempt = try arguments.number("attempt", in: 0...Int64(UInt32.max)) {
+            // This caller follows the task through gaps and further attempts.
+            let rows = pieces.filter { [.standardOutput, .standardError].contains($0.kind) }.map { piece in
+                let known =
+                    piece.attempt.number == attempt ? offsets[piece.kind == .standardError ? 1 : 0] : 0
+                let start = min(max(Int(known), piece.offset), piece.end)
+                let numbers = [Int(piece.attempt.number), Int(piece.kind.rawValue), start].map {
+                    NeutralValue($0)
+                }
+                return NeutralValue.array(
+                    numbers + [.bytes(Array(piece.bytes.dropFirst(start - piece.offset)))])
+            }
+            return host.answer(call, .array(rows))
+        }
         let streams = zip([OutcomePart.standardOutput, .standardError], offsets).map { kind, offset in
             // After a gap, the caller has to wait for the outcome, which has more.
             let piece = pieces.last { $0.kind == kind && $0.offset <= offset }

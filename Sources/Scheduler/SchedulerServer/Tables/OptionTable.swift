@@ -166,7 +166,7 @@ struct OptionTable {
                 return .failure(error)
             }
         }
-        if let refusal = options.settleSharing() { return .failure(refusal) }
+        if let refusal = options.driverRefusal ?? options.settleSharing() { return .failure(refusal) }
         if options.placement.backendOptions.isEmpty { return .success(options) }
         if ["", BackendTable.native].contains(options.placement.backend) {
             let message = "backend_options are those of another engine: name it with the option backend"
@@ -193,6 +193,9 @@ struct OptionTable {
         case "backend": options.placement.backend = try expect(field, field.string, "the name of a backend")
         case "backend_options":
             options.placement.backendOptions = try expect(field, field.string, "a JSON object")
+        case "drives":
+            let engine = DriverWorkers.engines.first { $0 == field.string }
+            options.placement.drives = try expect(field, engine, "ray, dask or celery")
         case "kind": options.placement.kind = try kind(field)
         case "fallback": options.placement.fallback = try expect(field, field.flag, "true or false")
         case "spread": options.placement.spread = try expect(field, field.flag, "true or false")

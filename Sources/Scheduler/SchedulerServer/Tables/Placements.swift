@@ -23,6 +23,8 @@ struct PlacementRequest: Hashable, Sendable {
     var kind = WorkKind.unknown
     /// Options of the engine itself, as a JSON object that only its worker reads. Empty if there are none.
     var backendOptions = ""
+    /// The engine of which the task is a driver; empty if it is none.
+    var drives = ""
     /// See `Demand.needsHost`.
     var needsHost = false
 
@@ -37,7 +39,7 @@ struct PlacementRequest: Hashable, Sendable {
 
     var isPlain: Bool {
         resources.isEmpty && affinity.isEmpty && avoids.isEmpty && !spread && backend.isEmpty
-            && kind == .unknown
+            && kind == .unknown && drives.isEmpty
     }
 }
 
@@ -53,6 +55,7 @@ final class Placements: Part {
     private let leadership: Leadership
     private let requirements: RequirementTable
     private let backends: BackendTable
+    let drivers: DriverWorkers
 
     private(set) var pools = PoolNotes()
     /// The last turn in which a removal has left the requirements crowded.
@@ -62,7 +65,7 @@ final class Placements: Part {
         _ tables: Tables, _ leadership: Leadership, _ requirements: RequirementTable, _ backends: BackendTable
     ) {
         (self.tables, self.leadership, self.requirements) = (tables, leadership, requirements)
-        self.backends = backends
+        (self.backends, drivers) = (backends, DriverWorkers(tables, requirements, backends))
         for offer in configuration.expected { expect(offer) }
     }
 
@@ -73,6 +76,7 @@ final class Placements: Part {
         if placement.isPlain { return base }
         let key = RefinementKey(base: base, options: options)
         if let known = client.refinements[key] { return known }
+        let base = placement.drives.isEmpty ? base : try drivers.base(base, driving: placement.drives)
         let placement = placement.hosted(requirements[base], configuration, backends)
         let asked = try self.base(base, on: placement.backend)
         makeRoomForRequirements(
@@ -192,8 +196,7 @@ final class Placements: Part {
         let workers = pools.entries.map(\.worker)
         return core.demand(pools: workers, members: members, backlogs: backlogs, now: now).map { demand in
             let requirement = requirements[demand.requirement]
-            let needsEngine = if case .backend = requirements.base(requirement) { true } else { false }
-            return (requirements.describe(requirement), needsEngine, demand)
+            return (requirements.describe(requirement), requirements.base(requirement).needsEngine, demand)
         }
     }
 
@@ -237,7 +240,8 @@ final class Placements: Part {
 
     /// The demand of a task whose backend the scheduler chooses, or that runs on the cluster's own workers.
     private func chosen(_ demand: Demand, _ placement: PlacementRequest) -> Demand {
-        // Other engines run no Swift functions and no commands, so there is no choice.
+        // Other engines run no Swift functions, commands or drivers, so there is no choice.
+        if !placement.drives.isEmpty { return demand }
         if case .swift = requirements[demand.base] { return demand }
         if case .command = requirements[demand.base] { return demand }
         var demand = demand
@@ -281,6 +285,9 @@ final class Placements: Part {
     ) throws(HelloRefusal) -> (own: [RequirementID], byChoice: [RequirementID]) {
         var requirements: [Requirement] = []
         if let python = about.python { requirements += [.pickle(python: python), .anyPython] }
+        if !about.drives.isEmpty {
+            return (try numbers(of: requirements.compactMap { $0.driving(about.drives) }), [])
+        }
         let ordinary = about.backend.isEmpty ? [] : requirements
         if !about.backend.isEmpty { requirements = requirements.compactMap { $0.on(about.backend) } }
         requirements += WorkerPeer.names(hello.fields["swift"]?.string).map { .swift(function: $0) }

@@ -14,6 +14,8 @@ enum Requirement: Hashable, Sendable {
     case command
     /// A backend, and the version of Python whose pickles it must read, if any.
     case backend(String, python: String?)
+    /// The driver worker of an engine, and likewise a version of Python.
+    case driver(String, python: String?)
     /// One of the above, with specific resources or labels.
     case refined(Demand)
 }
@@ -24,7 +26,24 @@ extension Requirement {
         switch self {
         case .pickle(let python): .backend(backend, python: python)
         case .anyPython: .backend(backend, python: nil)
-        case .swift, .command, .backend, .refined: nil
+        case .swift, .command, .backend, .driver, .refined: nil
+        }
+    }
+
+    /// The same requirement for a driver of an engine; nil if such a task cannot be one.
+    func driving(_ engine: String) -> Requirement? {
+        switch self {
+        case .pickle(let python): .driver(engine, python: python)
+        case .anyPython, .command: .driver(engine, python: nil)
+        case .swift, .backend, .driver, .refined: nil
+        }
+    }
+
+    /// Whether no worker of the autoscaler's pools can meet this base.
+    var needsEngine: Bool {
+        switch self {
+        case .backend, .driver: true
+        case .pickle, .anyPython, .swift, .command, .refined: false
         }
     }
 }
@@ -180,6 +199,8 @@ extension RequirementTable {
         case .command: return "the permission to run commands"
         case .backend(let name, let python):
             return "the backend \(name)" + (python.map { " and Python \($0)" } ?? "")
+        case .driver(let name, let python):
+            return "a connection to \(name) for drivers" + (python.map { " and Python \($0)" } ?? "")
         case .refined(let demand):
             var parts = [describe(self[demand.base])] + amounts(demand.resources)
             parts += demand.labels.map { "the label \(labels[Int($0)])" }

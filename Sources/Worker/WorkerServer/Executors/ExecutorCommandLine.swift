@@ -8,6 +8,7 @@ struct ExecutorCommandLine: Sendable {
 
     /// The variable that tells tasks the address of the scheduler.
     static let schedulerVariable = "ISTHMUS_SCHEDULER"
+    static let showsOutput = "ISTHMUS_SHOW_OUTPUT=1"
 
     /// Finds out how to start executors. For Python, this asks the `python` of the environment.
     static func all(
@@ -25,6 +26,12 @@ struct ExecutorCommandLine: Sendable {
             + ["\(Self.schedulerVariable)=\(configuration.clientAddress ?? configuration.scheduler)"]
         if let list = configuration.schedulerList {
             environment.append("\(SchedulerList.variable)=\(list.path)")
+        }
+        // A cluster that a driver starts inherits the variable, but its tasks are no drivers.
+        environment.removeAll { $0.hasPrefix("ISTHMUS_DRIVES=") }
+        if let engine = configuration.drives { environment.append("ISTHMUS_DRIVES=\(engine)") }
+        if configuration.showsOutput {
+            environment = environment.filter { !$0.hasPrefix("ISTHMUS_SHOW_OUTPUT=") } + [showsOutput]
         }
         environment = adding(environment)
         let cpusPerSlot = max(1, (configuration.resources["cpu"] ?? 0) / 1_000 / UInt64(configuration.slots))

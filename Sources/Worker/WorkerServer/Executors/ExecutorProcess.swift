@@ -19,6 +19,7 @@ final class ExecutorProcess {
     private let standardOutput: FileDescriptor
     private let standardError: FileDescriptor
     private let journal: FileDescriptor
+    private var shown: ShownOutput?
 
     var input = ExecutorInput()
     var output = ExecutorOutput()
@@ -55,14 +56,34 @@ final class ExecutorProcess {
         try journal.setSize(Limits.executorJournalBytes)
         let nothing = try FileDescriptor.memoryFile("isthmus stdin")
         let pair = try SocketPair()
+        // For what is shown, but is not in the two streams, such as the traceback of a failed task.
+        let console = try FileDescriptor.memoryFile("isthmus console")
+        let isShown = commandLine.environment.contains(ExecutorCommandLine.showsOutput)
+        let files = [standardOutput.rawValue, standardError.rawValue, console.rawValue]
+        if isShown { files.forEach(ShownOutput.ask) }
         child = try ChildProcess(
             commandLine.arguments,
             environment: commandLine.environment + ["\(Leftovers.variable)=\(Leftovers.mark(generation))"],
             descriptors: [
                 nothing.rawValue, standardOutput.rawValue, standardError.rawValue, pair.theirs.rawValue,
                 journal.rawValue,
-            ])
+            ] + (isShown ? [files[2]] : []))
         socket = try pair.ours.duplicate()
+        if isShown { shown = try? ShownOutput(files) }
+        _ = consume console
+    }
+
+    deinit { endShownOutput() }
+
+    /// An executor may ask for this at any time, as one with a Celery app does.
+    func showOutputIfAsked() {
+        guard shown == nil, ShownOutput.isAsked(for: standardError.rawValue) else { return }
+        shown = try? ShownOutput([standardOutput.rawValue, standardError.rawValue])
+    }
+
+    private func endShownOutput() {
+        showOutputIfAsked()
+        shown?.finish()
     }
 
     var processID: Int32 { child.id }
@@ -84,7 +105,11 @@ final class ExecutorProcess {
     }
 
     /// How the process ended; nil while it runs.
-    func reap() throws(PosixError) -> ExitStatus? { try child.reap() }
+    func reap() throws(PosixError) -> ExitStatus? {
+        let status = try child.reap()
+        if status != nil { endShownOutput() }
+        return status
+    }
 
     /// The results that the executor had not sent when it died, and the direct call that it was running.
     func unwrittenResults() -> [UInt8] {
@@ -159,13 +184,21 @@ final class ExecutorProcess {
 
     /// The last bytes that the process wrote after its last finished attempt.
     func outputTail(bytesMax: Int) -> (standardOutput: [UInt8], standardError: [UInt8]) {
-        (tail(of: standardOutput, bytesMax: bytesMax), tail(of: standardError, bytesMax: bytesMax))
+        var counts = [bytesMax, bytesMax]
+        if shown != nil {
+            // The output of finished attempts is still in the files.
+            let starts = journalNumbers([48..<55, 56..<63])
+            let sizes = [(try? standardOutput.size()) ?? 0, (try? standardError.size()) ?? 0]
+            counts = zip(sizes, starts).map { size, start in min(bytesMax, max(0, size - Int(start))) }
+        }
+        return (tail(of: standardOutput, bytesMax: counts[0]), tail(of: standardError, bytesMax: counts[1]))
     }
 
     /// The last lines of standard error, or else of standard output, for an error message.
     func lastOutput() -> String {
-        let errors = lastLines(of: standardError)
-        return errors.isEmpty ? lastLines(of: standardOutput) : errors
+        let last = outputTail(bytesMax: Limits.outputTailBytesMax)
+        let errors = lastLines(in: String(decoding: last.standardError, as: UTF8.self))
+        return errors.isEmpty ? lastLines(in: String(decoding: last.standardOutput, as: UTF8.self)) : errors
     }
 
     var residentBytes: UInt64 { MemoryUse.resident(of: child.id) }

@@ -26,17 +26,12 @@ func newest(of file: borrowing FileDescriptor, from first: Int) -> (position: In
     return (start + released + 1, Array(bytes[(released + 1)...]))
 }
 
-/// The last lines of an executor, for an error message. Empty if nothing was written.
-func lastLines(of file: borrowing FileDescriptor) -> String {
-    lastLines(in: String(decoding: tail(of: file, bytesMax: Limits.outputTailBytesMax), as: UTF8.self))
-}
-
-/// The same without secrets, for a program that runs no tasks.
+/// The last lines of a program that runs no tasks, without secrets. Empty if nothing was written.
 func lastCleanLines(of file: borrowing FileDescriptor) -> String {
     lastLines(in: file.lastWords(bytesMax: Limits.outputTailBytesMax))
 }
 
-private func lastLines(in text: String) -> String {
+func lastLines(in text: String) -> String {
     let lines = text.split(separator: "\n", omittingEmptySubsequences: true)
     return lines.suffix(Limits.outputTailLinesMax).joined(separator: "\n")
 }

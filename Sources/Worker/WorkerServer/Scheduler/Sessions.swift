@@ -41,6 +41,9 @@ extension WorkerLoop {
             Field("hosts", .flag(true)),
             Field("commands", .flag(configuration.commands)),
         ]
+        if let engine = configuration.drives {
+            fields.append(Field("drives", .string(engine), matters: true))
+        }
         if let python = executors.introduced(.python).first?.fields {
             for (name, source) in [
                 ("python", "python"), ("cloudpickle", "cloudpickle"), ("python_executable", "executable"),

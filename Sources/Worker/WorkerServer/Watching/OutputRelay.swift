@@ -26,6 +26,8 @@ struct OutputRelay {
     }
 
     private(set) var dueAt = Instant.origin
+    /// Whether an attempt has run since the last look. It may have asked to show its output.
+    var wasBusy = false
     /// By the place of the executor.
     private var progress: [Int: Progress] = [:]
     /// Executors take turns, in case they write more than is sent.
@@ -37,6 +39,8 @@ struct OutputRelay {
     /// - Parameter link: nil if nothing runs.
     mutating func relay(_ processes: [ExecutorProcess?], over link: SchedulerLink?, now: Instant) {
         dueAt = now + Limits.outputRelayInterval
+        if wasBusy { for case let process? in processes { process.showOutputIfAsked() } }
+        wasBusy = link != nil
         guard let link, link.takesReports else { return }
         var budget = Limits.relayedBytesMax
         for _ in processes.indices where budget > 0 {

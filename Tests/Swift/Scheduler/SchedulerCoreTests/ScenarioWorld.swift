@@ -70,7 +70,7 @@ struct ScenarioWorld: ~Copyable {
             try performUpload(command)
         case "store":
             storeIsManual = true
-        case "demand", "instead", "starting", "prefer", "forget":
+        case "demand", "instead", "starting", "ondemand", "prefer", "forget":
             try define(command)
         case "held":
             let counts = scheduler.heldValueCounts
@@ -137,6 +137,7 @@ struct ScenarioWorld: ~Copyable {
         case "starting":
             let named = requirement(try command.first())
             absorb(.backend(.expected(1, namedBy: named, within: Limits.backendStartMax)))
+        case "ondemand": absorb(.backend(.onDemand(requirement(try command.first()), within: .seconds(90))))
         case "forget":
             scheduler.absorb(
                 .functionForgotten(function(try command.first())), now: now, into: &actions)

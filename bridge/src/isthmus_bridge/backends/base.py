@@ -169,6 +169,10 @@ class Backend(abc.ABC):
         """The resources of each machine or worker of the engine, named as in `Options.resources`."""
         return ()
 
+    def driver_environment(self) -> dict[str, str]:
+        """The variables with which drivers reach the ready engine. Only Ray, Dask and Celery have drivers."""
+        return {}
+
     @abc.abstractmethod
     def health(self) -> Health:
         """Whether the engine accepts calls."""

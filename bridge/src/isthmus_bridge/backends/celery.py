@@ -30,6 +30,7 @@ from isthmus_bridge.backends.celery_task import ATTENDED, KEPT_SECONDS
 from isthmus_bridge.backends.celery_watch import Watch
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
+from isthmus_bridge.drivers import of_celery
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -57,6 +58,8 @@ class CeleryBackend(GroupingBackend):
 
     stops_running = True
     option_names = ("queue",)
+    place = ""
+    """The `module:app` by which the app was imported."""
 
     def __init__(self, app: Any, queue: str | None = None) -> None:
         super().__init__(f"Celery app {app.main}")
@@ -97,6 +100,10 @@ class CeleryBackend(GroupingBackend):
             raise RuntimeError("none of its workers answers")
         # The broker may have restarted without its messages.
         self.workers.note_loss()
+
+    def driver_environment(self) -> dict[str, str]:
+        """See `Backend`."""
+        return of_celery.environment(self.place)
 
     def _log_in(self) -> None:
         """Reach Redis and the broker. Until both have accepted the settings once, a refusal is final."""
@@ -364,5 +371,6 @@ def make(address: Address) -> CeleryBackend:
     """Create a backend for `celery://module:app` or `celery://module:app?queue=name`."""
     address.check("queue")
     backend = CeleryBackend(celery_settings.app_at(address), address.options.get("queue"))
+    backend.place = address.place
     backend.check_settings()
     return backend

@@ -23,7 +23,7 @@ import sys
 import threading
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.adapters import RAY
@@ -35,6 +35,7 @@ from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBac
 from isthmus_bridge.backends.ray_head import HEAD_ENVIRONMENT, UV_RUN, Head
 from isthmus_bridge.backends.ray_local import MODE
 from isthmus_bridge.backends.ray_probe import CLIENT_PORT
+from isthmus_bridge.drivers import of_ray
 from isthmus_bridge.files.names import without_secrets
 
 if TYPE_CHECKING:
@@ -181,6 +182,7 @@ class RayBackend(GroupingBackend):
         """The function with the options of the address."""
         self._machines: list[dict[str, float]] = []
         self._package: Any = None
+        self._for_drivers: Callable[[], dict[str, str]] = dict
         self._how: dict[str, Any] = {"num_cpus": 1.0, **how, "max_retries": 0, "name": "isthmus"}
         self._environment: dict[str, Any] = how.get("runtime_env", {})
         """As the address gives it. The one in `_how` has URIs in the place of local paths."""
@@ -238,6 +240,7 @@ class RayBackend(GroupingBackend):
         self._function = ray.remote(_function())
         self._run = self._function.options(**self._how)
         self._package = ray.put(tuple(carried()))
+        self._for_drivers = cache(partial(of_ray.environment, address))
         self._count_resources()
         self._looked = time.monotonic()
         self._needs_cluster = True
@@ -301,6 +304,10 @@ class RayBackend(GroupingBackend):
     def machines(self) -> list[dict[str, float]]:
         """See `Backend`."""
         return self._machines
+
+    def driver_environment(self) -> dict[str, str]:
+        """See `Backend`."""
+        return self._for_drivers()
 
     def _count_resources(self) -> None:
         nodes = [node["Resources"] for node in self._ray.nodes() if node["Alive"]]

@@ -75,9 +75,8 @@ def head_command(*options: str) -> list[str]:
     program = f"import runpy; runpy.run_path({os.path.abspath(__file__)!r}, run_name='__main__')"
     own = ("--node-ip-address=127.0.0.1", "--include-dashboard=false", "--disable-usage-stats")
     # Ray gives up if its agents need over 15 s to start (https://github.com/ray-project/ray/issues/65983).
-    # The autoscaler and the forwarding of logs would compete with them, and the backend uses neither.
-    lean = ("--no-monitor", "--include-log-monitor=false")
-    return [sys.executable, "-c", program, "start", "--head", "--block", *own, *lean, *options]
+    # Its autoscaler would compete with them, and has nothing to do here.
+    return [sys.executable, "-c", program, "start", "--head", "--block", *own, "--no-monitor", *options]
 
 
 if __name__ == "__main__":

@@ -19,13 +19,21 @@ class Body(partial):  # type: ignore[type-arg]
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call it. Outside of Ray, its first use of Ray would start a cluster that is open to the network."""
-        hook = RAY.if_imported("auto_init_hook")
-        if hook is None:
-            os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"
-        else:
-            hook.enable_auto_connect = False
+        # In a driver, and on a node that Ray hosts, RAY_ADDRESS leads to the running cluster.
+        if "ISTHMUS_ON_RAY" not in os.environ and os.environ.get("ISTHMUS_DRIVES") != "ray":
+            hook = RAY.if_imported("auto_init_hook")
+            if hook is None:
+                os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"
+            else:
+                hook.enable_auto_connect = False
         os.environ.update(self.variables)
-        return super().__call__(*args, **kwargs)
+        try:
+            return super().__call__(*args, **kwargs)
+        except Exception as error:
+            if type(error).__name__ == "RaySystemError" and "has not been started" in str(error):
+                # Ray's own advice is `ray.init()`, which would start that cluster.
+                raise type(error)('this task runs outside of Ray: give it the option drives="ray"') from error
+            raise
 
 
 def call_method(method: Any, /, *args: Any, **kwargs: Any) -> Any:

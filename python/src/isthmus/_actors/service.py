@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from .._engine.engine import Engine
 from .._owner import Owner
 from .._protocol.service_records import call_body
 from .._services.call import Call
-from .._services.handle import calls_of, packed
+from .._services.handle import calls_in, calls_of, packed
 from .._services.steps import ask, run
 
 SERVICE: Final = "actors"
@@ -19,3 +20,11 @@ def request(client: Owner, verb: str, name: str = "", **arguments: object) -> Ca
     call: Call[Any] = Call(calls, call_body(SERVICE, verb, name, packed(arguments)))
     run(ask(calls, call))
     return call
+
+
+def running_output(engine: Engine, arguments: dict[str, object]) -> Any:
+    """What a running task of this session has written. The service answers that for any task."""
+    calls = calls_in(engine, SERVICE, is_of_task=False)
+    call: Call[Any] = Call(calls, call_body(SERVICE, "output", "output", packed(arguments)))
+    run(ask(calls, call))
+    return call.result()

@@ -19,7 +19,7 @@ from .about import About
 from .service import request
 
 #: The options that say where an actor runs. All others concern its calls.
-OF_HOST: Final = frozenset({"resources", "affinity", "anti_affinity", "spread", "kind"})
+OF_HOST: Final = frozenset({"resources", "affinity", "anti_affinity", "spread", "kind", "drives"})
 #: The options that mean nothing for either.
 _FOREIGN: Final = frozenset(
     {"mode", "concurrency", "backend", "fallback", "backend_options", "cache", "role"}

@@ -37,6 +37,8 @@ class WorkerSession:
         self.is_welcomed = False
         self.is_draining = False
         self.has_ended = False
+        self.wants_drivers = False
+        """Whether the scheduler has asked for the driver worker."""
         self._is_drain_confirmed = False
         self._is_interrupted = False
         self._cancel = cancel
@@ -186,15 +188,21 @@ class WorkerSession:
             self._clients.forget_function(*records.decode_session_function(frame, record))
         elif kind == wire.FORGET_SESSION:
             self._forget(records.decode_session(frame, record))
+        elif kind == wire.SERVICE_MESSAGE:
+            # No other service has a part in a backend.
+            self.wants_drivers = True
         elif kind == wire.DRAIN:
-            self._is_drain_confirmed = True
-            if not record.flags & wire.CONFIRMS_DRAIN:
-                self.start_draining("an operator requests it")
-                self._drain()
+            self._take_drain(record.flags)
         elif kind not in (wire.FREE_SLOT, wire.RECORDED):
             # FREE_SLOT is ignored: a backend has no slots to lend, so a task that waits for others keeps its
             # slot. So is RECORDED: this worker brings no outcomes to the next scheduler.
             raise ClusterError(f"a scheduler does not send records of type {kind} to a worker")
+
+    def _take_drain(self, flags: int) -> None:
+        self._is_drain_confirmed = True
+        if not flags & wire.CONFIRMS_DRAIN:
+            self.start_draining("an operator requests it")
+            self._drain()
 
     def _assign(self, assignment: records.Assignment, attachments: Sequence[wire.Bytes]) -> None:
         name, link = CallId(*assignment.attempt), self.link

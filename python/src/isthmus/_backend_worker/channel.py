@@ -58,6 +58,8 @@ class SchedulerChannel:
         """While the engine is unavailable: the time at which its calls are given up."""
         self._leave_at = math.inf
         """After `drain`: the time at which the worker leaves even with unfinished calls."""
+        self.serve_drivers: Callable[[str], None] = lambda _: None
+        """Called with the scheduler's address in each turn in which it wants the driver worker."""
         self.is_dismissed = False
         """Whether an operator has drained the worker."""
 
@@ -80,6 +82,8 @@ class SchedulerChannel:
             if not self._work and not (room > 0 and any(one.has_waiting for one in self._sessions)):
                 self._sleep(seconds)
                 self._turn()
+        if self._health.is_ready and self._sessions and self._sessions[-1].wants_drivers:
+            self.serve_drivers(self._sessions[-1].link.channel.address)
         work = self._work.copy()
         self._work.clear()
         for session in self._sessions:

@@ -140,7 +140,7 @@ class Connection:
             engine.link.search.expect_restarts()
         submitter = Submitter(engine)
         if given.forward_output or (given.forward_output is None and self.cluster and is_watched()):
-            forwarder = engine.link.receiver.forwarder = Forwarder(engine.outbox)
+            forwarder = engine.link.receiver.forwarder = Forwarder(engine.outbox, partial(_output, engine))
             engine.ledger.labels_tasks = True
             engine.when_closed(forwarder.close)
         shipment.begin(engine)
@@ -233,3 +233,9 @@ def _send_main_by_value() -> None:
     # In the parent process, this is only another name for `__main__`.
     if main is not None and main.__name__ == "__mp_main__":
         cloudpickle.register_pickle_by_value(main)
+
+
+def _output(engine: Engine, **arguments: object) -> Any:
+    from .._actors.service import running_output
+
+    return running_output(engine, arguments)

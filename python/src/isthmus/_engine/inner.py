@@ -6,6 +6,7 @@ main thread of an executor runs tasks, so it runs these as well, while it waits.
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -75,6 +76,8 @@ class InnerTasks:
             threading.current_thread() is threading.main_thread()
             and guests.host.attempt is None
             and len(cancellation.inner) < limits.INNER_TASKS_MAX
+            # Each driver of an engine needs a process of its own.
+            and "isthmus_bridge.drivers.executor" not in sys.modules
         )
 
     def run(self) -> None:

@@ -13,7 +13,9 @@ import time
 from typing import Any, Final
 
 from isthmus_bridge.backends.base import BackendError
+from isthmus_bridge.drivers.limits import LOOK_SECONDS
 
+from .drivers import Drivers
 from .node import ROUTE_SECONDS, STOP_SECONDS
 from .pool import HostingError, Pool
 
@@ -54,6 +56,7 @@ class Provider:
         self._settings = settings
         self._is_checked = False
         self.pool: Pool | None = None
+        self._drivers: Drivers | None = None
         #: Whether the engine's client has failed. A new process then makes a new one.
         self.is_broken = False
 
@@ -62,6 +65,9 @@ class Provider:
         reply: dict[str, Any] = {"id": request["id"], "names": [], "warnings": []}
         try:
             pool = self.pool = self.pool or connect(self._settings)
+            if request.get("drivers") is not None:
+                self._drivers = self._drivers or Drivers(pool, request["drivers"])
+                self._drivers.tend()
             if request["verb"] == "list":
                 reply["names"] = sorted(set(pool.names()))
             elif request["verb"] == "stop":
@@ -82,6 +88,16 @@ class Provider:
             # A client reads it in a line of limited length.
             reply["error"] = " ".join(reply["error"].split())[:ERROR_CHARACTERS_MAX]
         return reply
+
+    def next_request(self, requests: queue.SimpleQueue[Any]) -> Any:
+        """Wait for a request, and look after the drivers meanwhile."""
+        while self._drivers is not None:
+            with contextlib.suppress(queue.Empty):
+                return requests.get(timeout=LOOK_SECONDS)
+            # The next request meets the same error, and reports it.
+            with contextlib.suppress(Exception):
+                self._drivers.tend()
+        return requests.get()
 
     def _check(self, pool: Pool, version: str) -> None:
         if self._is_checked and not version:
@@ -116,7 +132,7 @@ def main() -> None:
         return
     provider = Provider(settings)
     with contextlib.suppress(OSError):
-        for request in iter(requests.get, None):
+        while (request := provider.next_request(requests)) is not None:
             reply = provider.answer(request)
             stream.sendall(json.dumps(reply).encode() + b"\n")
             if provider.is_broken:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import collections
 import contextlib
+import glob
 import os
 import re
 import socket
@@ -18,6 +19,8 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any, Final
 
 #: For a connection to the scheduler. A firewall that drops packets shows only by this time.
@@ -30,6 +33,12 @@ LOOK_SECONDS: Final = 0.1
 STOP_SECONDS: Final = 5.0
 #: How often a node looks for its scheduler within the time for which it may stay away.
 SEARCHES: Final = 4
+#: How soon a node on Ray notices that one of its tasks uses Ray.
+USE_SECONDS: Final = 1.0
+#: How long a node on Ray avoids machines whose cpus belong to other nodes, which may end meanwhile.
+AVOID_SECONDS: Final = 10.0
+#: How long cpus stay lent for a pool that no longer reports.
+LEASE_SECONDS: Final = 60.0
 #: The shares of the granted memory, as a worker otherwise takes them of its machine.
 SHARES: Final = {"ISTHMUS_OBJECT_MEMORY": 0.4, "ISTHMUS_CACHE_MEMORY": 0.2}
 #: The smallest store that a worker accepts.
@@ -175,41 +184,170 @@ def _stop(worker: subprocess.Popen[str]) -> None:
         worker.wait()
 
 
-class IsthmusNode:
-    """An actor of Ray. It starts and ends without a call, so its creator's death cannot leave it idle."""
+class IsthmusNodes:
+    """An actor of Ray that owns the tasks of nodes, because only an actor can outlive its client.
 
-    def __init__(self, order: Order) -> None:
+    `cluster` is always a `Pool.cluster`. The nodes of a cluster lend their cpus while anyone in it asks.
+    """
+
+    def __init__(self, is_lasting: bool) -> None:
+        self._is_lasting = is_lasting
+        self._nodes: dict[str, tuple[str, asyncio.Task[str]]] = {}
+        self._granted: set[str] = set()
+        self._leases: dict[str, tuple[str, bool, float]] = {}
+        self._change = asyncio.Event()
+        self._expiry: asyncio.Task[None] | None = None
+
+    async def start(self, cluster: str, name: str, order: Order, hold: Any, options: dict[str, Any]) -> None:
+        """`hold` is `hold_ray_cpus` of the caller, whose release may be newer than that of this actor."""
+        self._nodes[name] = cluster, asyncio.create_task(self._run(cluster, name, order, hold, options))
+
+    async def _run(self, cluster: str, name: str, order: Order, hold: Any, options: dict[str, Any]) -> str:
         import ray
 
-        context = ray.get_runtime_context()
-        granted = context.get_assigned_resources()
-        machine = next(one["Resources"] for one in ray.nodes() if one["NodeID"] == context.get_node_id())
-        share = machine.get("memory", 0) * granted.get("CPU", 0) / machine.get("CPU", 1)
-        # A task that uses Ray then joins this cluster, and does not start another one.
-        variables = {"RAY_ADDRESS": context.gcs_address}
-        if not granted.get("GPU"):
-            variables["CUDA_VISIBLE_DEVICES"] = ""
-        self._why, self._is_over = "", threading.Event()
-        arguments = (order, int(granted.get("memory", share)), variables)
-        threading.Thread(target=self._live, args=arguments, daemon=True).start()
+        own, function = ray.get_runtime_context().current_actor, ray.remote(hold)
+        full: list[str] = []
+        while True:
+            avoiding = {"label_selector": {"ray.io/node-id": f"!in({','.join(full)})"}} if full else {}
+            call = function.options(max_retries=0, **options, **avoiding).remote(own, cluster, name, order)
+            answer = asyncio.wrap_future(call.future())
+            try:
+                await asyncio.wait([answer], timeout=AVOID_SECONDS)
+                if full and not answer.done() and name not in self._granted:
+                    full.clear()
+                    continue
+                machine, why = await asyncio.shield(answer)
+                if not machine:
+                    return str(why)
+                full.append(machine)
+            except ray.exceptions.TaskUnschedulableError:
+                if not full:
+                    raise
+                full.clear()
+            finally:
+                if not answer.done():
+                    # Otherwise asyncio logs that nobody has seen the cancellation.
+                    answer.add_done_callback(lambda done: done.exception())
+                    ray.cancel(call, force=True, recursive=False)
+                await self.note_grant(name, False)
 
-    def _live(self, order: Order, memory: int, variables: dict[str, str]) -> None:
-        try:
-            self._why = serve(order, memory, variables, lambda: True)
-        except Exception as error:
-            self._why = repr(error)
-        self._is_over.set()
-        # Time for the answer of `ended`. Ray's own way to leave works only inside a call.
-        time.sleep(STOP_SECONDS)
+    async def stop(self, name: str) -> bool:
+        """End a node and forget it. Returns whether it was known."""
+        if node := self._nodes.pop(name, None):
+            node[1].cancel()
+        return node is not None
+
+    async def report(self, cluster: str) -> tuple[list[str], list[str], dict[str, str]]:
+        """All living nodes, those of the cluster that wait for room, and why others of it have ended."""
+        own = {name: run for name, (owner, run) in self._nodes.items() if owner == cluster}
+        return (
+            [name for name, (_, run) in self._nodes.items() if not run.done()],
+            [name for name, run in own.items() if not run.done() and name not in self._granted],
+            {name: str(run.exception() or run.result()) for name, run in own.items() if run.done()},
+        )
+
+    async def note_grant(self, name: str, is_granted: bool) -> None:
+        """The worker of a node starts, or has ended."""
+        (self._granted.add if is_granted else self._granted.discard)(name)
+        self._leases.pop(name, None)
+        self._announce()
+
+    async def lend(self, cluster: str, asker: str, is_lending: bool) -> None:
+        """Say what a pool or a node wants for the next `LEASE_SECONDS`."""
+        self._expiry = self._expiry or asyncio.create_task(self._expire())
+        before = self._is_lending(cluster)
+        self._leases[asker] = cluster, is_lending, time.monotonic() + LEASE_SECONDS
+        if self._is_lending(cluster) != before:
+            self._announce()
+
+    async def until(self, cluster: str, name: str, is_lending: bool) -> bool:
+        """Wait until the node has to lend, or to hold. Returns False if it has ended instead."""
+        while name in self._granted and self._is_lending(cluster) != is_lending:
+            await self._change.wait()
+        return name in self._granted
+
+    def _is_lending(self, cluster: str) -> bool:
+        return any(lease[:2] == (cluster, True) for lease in self._leases.values())
+
+    def _announce(self) -> None:
+        self._change.set()
+        self._change.clear()
+
+    async def _expire(self) -> None:
+        while not self._is_lasting or self._leases or not all(run.done() for _, run in self._nodes.values()):
+            await asyncio.sleep(STOP_SECONDS)
+            self._leases = {who: lease for who, lease in self._leases.items() if lease[2] > time.monotonic()}
+            self._announce()
+        # Ray's own way to leave works only inside a call.
         os._exit(0)
 
-    def granted(self) -> None:
-        """Returns once Ray has found room for the node."""
 
-    def ended(self) -> str:
-        """Waits for the result of `serve`."""
-        self._is_over.wait()
-        return self._why
+def hold_ray_cpus(owner: Any, cluster: str, name: str, order: Order) -> tuple[str, str]:
+    """The task of a node. Returns its machine if that has no room, or else the result of `serve`."""
+    import ray
+
+    context = ray.get_runtime_context()
+    granted, place = context.get_assigned_resources(), context.get_node_id()
+    machine = next(one["Resources"] for one in ray.nodes() if one["NodeID"] == place)
+    share = machine.get("memory", 0) * granted.get("CPU", 0) / machine.get("CPU", 1)
+    # A task that uses Ray then joins this cluster, and does not start another one.
+    variables = {"RAY_ADDRESS": context.gcs_address, "RAY_ENABLE_AUTO_CONNECT": "1", "ISTHMUS_ON_RAY": "1"}
+    if not granted.get("GPU"):
+        variables["CUDA_VISIBLE_DEVICES"] = ""
+    is_over, look_at, was_used = threading.Event(), 0.0, False
+
+    def is_held() -> bool:
+        nonlocal look_at, was_used
+        if time.monotonic() >= look_at:
+            is_used = _has_user_of_ray(str(os.getpid()))
+            if is_used or was_used:
+                owner.lend.remote(cluster, name, is_used)
+            look_at, was_used = time.monotonic() + USE_SECONDS, is_used
+        return not is_over.is_set()
+
+    with contextlib.ExitStack() as stack:
+        if not _claim_cpus(place, int(granted.get("CPU", 0)), int(machine.get("CPU", 0)), stack):
+            return place, ""
+        owner.note_grant.remote(name, True).future().result()
+        thread = stack.enter_context(ThreadPoolExecutor(1))
+        stack.callback(is_over.set)
+        served = thread.submit(serve, order, int(granted.get("memory", share)), variables, is_held)
+        served.add_done_callback(lambda _: owner.note_grant.remote(name, False))
+        # Ray frees the cpus of a task while its main thread is in `ray.get`, but not for a future.
+        while owner.until.remote(cluster, name, True).future().result():
+            ray.get(owner.until.remote(cluster, name, False))
+    return "", served.result()
+
+
+def _claim_cpus(machine: str, count: int, total: int, stack: contextlib.ExitStack) -> bool:
+    """Ray takes lent cpus for free ones, so the nodes of all pools on a machine count theirs by themselves.
+
+    The name of an abstract socket is a lock that ends with its process. Nothing listens on it.
+    """
+    for cpu in range(total):
+        if count:
+            with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as lock:
+                lock.bind(f"\0isthmus-{machine}-{cpu}")
+                stack.enter_context(lock.dup())
+                count -= 1
+    return not count
+
+
+def _has_user_of_ray(process: str) -> bool:
+    """Whether a descendant has mapped Ray's object store, as each does that is connected to Ray."""
+    for thread in glob.glob(f"/proc/{process}/task/*/children"):
+        for child in _read_if_alive(thread).split():
+            maps = _read_if_alive(f"/proc/{child}/maps")
+            if re.search(r"/plasma\w{6} \(deleted\)", maps) or _has_user_of_ray(child):
+                return True
+    return False
+
+
+def _read_if_alive(path: str) -> str:
+    try:
+        return Path(path).read_text(errors="replace")
+    except OSError:
+        return ""
 
 
 async def diagnose_on_dask(order: Order, version: str) -> str:
@@ -218,42 +356,72 @@ async def diagnose_on_dask(order: Order, version: str) -> str:
 
 
 class _Holding:
-    """What the tasks of one node share in a process of Dask."""
+    """What the tasks of one node share in a process of Dask. The worker runs in a thread beside them."""
 
-    def __init__(self) -> None:
-        self.ranks: set[int] = set()
-        self.gpus: list[int] = []
-        self.is_over = False
+    def __init__(self, host: Any, gpus: list[int]) -> None:
+        self.host, self.gpus = host, gpus
+        #: The latest turn of each rank, with Dask's state of its task.
+        self.tasks: dict[int, tuple[int, Any]] = {}
+        self.why, self.is_over = "", False
+
+    def _states(self) -> set[str]:
+        return {task.state for _, task in list(self.tasks.values())}
+
+    def _is_held(self) -> bool:
+        is_cancelled = self._states() & {"cancelled", "released", "forgotten", "error"}
+        return not is_cancelled and self.host.status.name in {"running", "paused"}
+
+    def run(self, order: Order, threads: int, memory: int) -> None:
+        """Run the worker, once all tasks have had their threads."""
+        try:
+            while len(self.tasks) < threads:
+                if not self._is_held():
+                    return
+                time.sleep(LOOK_SECONDS)
+            visible = os.environ.get("CUDA_VISIBLE_DEVICES")
+            names = map(str, self.gpus) if visible is None else _chosen(visible.split(","), self.gpus)
+            self.why = serve(order, memory, {"CUDA_VISIBLE_DEVICES": ",".join(names)}, self._is_held)
+        except Exception as error:
+            self.why = repr(error)
+        finally:
+            self.is_over = True
+        # This keeps the reason for the tasks that still wait for a thread.
+        while self._is_held() and self._states() & {"ready", "constrained"}:
+            time.sleep(LOOK_SECONDS)
 
 
-def hold_dask_thread(order: Order, rank: int, threads: int, memory: int, gpus: int) -> str:
-    """One of the tasks of a node. The first runs the worker, once all have their threads."""
-    from distributed import get_worker
+def hold_dask_thread(
+    name: str, rank: int, turn: int, next_key: str, order: Order | None, held: dict[str, Any]
+) -> str | None:
+    """One of the tasks of a node. Returns the result of `serve`, or None if a later turn has taken over."""
+    from distributed import get_worker, secede
 
     host = get_worker()
-    task = host.state.tasks[host.get_current_task()]
     lock, nodes = vars(host).setdefault("isthmus_nodes", (threading.Lock(), weakref.WeakValueDictionary()))
     with lock:
-        own = nodes.setdefault(order.option("--name"), _Holding())
-        own.ranks.add(rank)
-        if rank == 0:
+        if (own := nodes.get(name)) is None:
+            if order is None:
+                return ""
             # Dask counts gpus, but does not say which ones a task has.
             taken = {place for other in nodes.values() if not other.is_over for place in other.gpus}
-            own.gpus = [place for place in range(len(taken) + gpus) if place not in taken][:gpus]
-
-    def is_held() -> bool:
-        return not own.is_over and task.state == "executing" and host.status.name in {"running", "paused"}
-
-    try:
-        while rank > 0 or len(own.ranks) < threads:
-            if not is_held():
-                return ""
-            time.sleep(LOOK_SECONDS)
-        visible = os.environ.get("CUDA_VISIBLE_DEVICES")
-        names = map(str, own.gpus) if visible is None else _chosen(visible.split(","), own.gpus)
-        return serve(order, memory, {"CUDA_VISIBLE_DEVICES": ",".join(names)}, is_held)
-    finally:
-        own.is_over = True
+            gpus = int(held.get("GPU", 0))
+            free = [place for place in range(len(taken) + gpus) if place not in taken]
+            own = nodes[name] = _Holding(host, free[:gpus])
+            threading.Thread(target=own.run, args=(order, held["CPU"], held["memory"]), daemon=True).start()
+        if rank not in own.tasks or own.tasks[rank][0] < turn:
+            own.tasks[rank] = turn, host.state.tasks[host.get_current_task()]
+    if turn % 2:
+        secede()
+    while not own.is_over:
+        with lock:
+            if own.tasks[rank][0] > turn:
+                return None
+            # Dask creates the state of a task as "released".
+            if (successor := host.state.tasks.get(next_key)) and successor.state != "released":
+                own.tasks[rank] = turn + 1, successor
+                return None
+        time.sleep(LOOK_SECONDS)
+    return str(own.why)
 
 
 def _chosen(items: list[Any], places: list[int]) -> list[Any]:

@@ -1,20 +1,32 @@
-"""A node on Ray is a named actor. One that waits for room makes Ray's own autoscaler add a machine."""
+"""A node on Ray is a task, because an actor cannot lend its cpus. One actor on the head owns these tasks.
+
+A node that waits for room makes Ray's own autoscaler add a machine.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import logging
+import uuid
 from collections.abc import Mapping
 from typing import Any, Final
 
 import ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
+from isthmus_bridge.adapters import RAY
 from isthmus_bridge.backends import ray_probe
+from isthmus_bridge.drivers import of_ray
 
 from .pool import CHECKED_MACHINES_MAX, Pool
 
 NAMESPACE: Final = "isthmus-nodes"
+#: The owner of all nodes that wait for the next leader. A change of its methods needs a new number.
+LASTING_OWNER: Final = "isthmus_nodes_1"
+#: Ray's smallest amount. On another machine, the owner would keep the autoscaler from removing it.
+HEAD_SHARE: Final = 0.0001
+#: Each node always has one call of the owner open, and Ray's default is 1,000.
+OWNER_CALLS_MAX: Final = 100_000
 
 
 class RayPool(Pool):
@@ -24,9 +36,15 @@ class RayPool(Pool):
         super().__init__(settings)
         ray_probe.check_server(self.place)
         ray.init(settings["address"], namespace=NAMESPACE, logging_level=logging.ERROR, log_to_driver=False)
-        self._class = ray.remote(self.code.IsthmusNode)
-        #: The actors that this process has made, each with its calls of `granted` and `ended`.
-        self._actors: dict[str, tuple[Any, Any, Any]] = {}
+        shared = {"name": LASTING_OWNER, "lifetime": "detached", "get_if_exists": True}
+        self._owner = ray.remote(self.code.IsthmusNodes).options(
+            num_cpus=0, resources={RAY.head_resource: HEAD_SHARE}, max_concurrency=OWNER_CALLS_MAX,
+            **(shared if settings["lasting"] else {}),
+        ).remote(settings["lasting"])  # fmt: skip
+        self._id = uuid.uuid4().hex
+        self._is_lending = False
+        # The first lease also makes a lasting owner end when it is no longer needed.
+        self._owner.lend.remote(self.cluster, self._id, False)
 
     def diagnose(self, order: Any, version: str) -> list[str]:
         machines = [one["NodeID"] for one in ray.nodes() if one["Alive"] and self.fits(one["Resources"])]
@@ -39,34 +57,36 @@ class RayPool(Pool):
 
     def start(self, name: str, order: Any) -> None:
         rest = dict(self.demand)
-        actor = self._class.options(
-            name=name, lifetime="detached" if self.settings["lasting"] else None, max_restarts=0,
-            num_cpus=rest.pop("CPU", 0), num_gpus=rest.pop("GPU", 0), memory=rest.pop("memory", None),
-            resources=rest,
-        ).remote(order)  # fmt: skip
-        self._actors[name] = actor, actor.granted.remote(), actor.ended.remote()
+        options = {
+            "num_cpus": rest.pop("CPU", 0), "num_gpus": rest.pop("GPU", 0),
+            "memory": rest.pop("memory", None), "resources": rest, "name": name,
+        }  # fmt: skip
+        ray.get(self._owner.start.remote(self.cluster, name, order, self.code.hold_ray_cpus, options))
 
     def stop(self, name: str) -> None:
-        own = self._actors.pop(name, None)
-        # Ray raises it for a name that no living actor has.
-        with contextlib.suppress(ValueError):
-            ray.kill(own[0] if own else ray.get_actor(name))
+        if not ray.get(self._owner.stop.remote(name)):
+            # A node of an earlier release is an actor. Ray raises this for a name that no living one has.
+            with contextlib.suppress(ValueError):
+                ray.kill(ray.get_actor(name))
 
     def names(self) -> list[str]:
-        calls = [call for _, *both in self._actors.values() for call in both]
-        done = set(ray.wait(calls, num_returns=len(calls), timeout=0)[0]) if calls else set()
-        for name, (_, _, ended) in list(self._actors.items()):
-            if ended in done:
-                try:
-                    why = ray.get(ended)
-                except ray.exceptions.RayError as error:
-                    why = " ".join(str(error).split())
-                self.note_end(name, why)
-        self.note_waiting(name for name, (_, granted, _) in self._actors.items() if granted not in done)
-        return [*self._actors, *ray.util.list_named_actors()]
+        self.lend_cpus(self._is_lending)
+        living, waiting, ended = ray.get(self._owner.report.remote(self.cluster))
+        for name, why in ended.items():
+            self.note_end(name, " ".join(why.split()))
+        self.note_waiting(waiting)
+        return [*living, *(set(ray.util.list_named_actors()) - {LASTING_OWNER})]
+
+    def lend_cpus(self, is_lending: bool) -> None:
+        self._is_lending = is_lending
+        ray.get(self._owner.lend.remote(self.cluster, self._id, is_lending))
+
+    def driver_environment(self) -> dict[str, str]:
+        return of_ray.environment(self.place)
 
     def close(self) -> None:
-        if not self.settings["lasting"]:
-            for name in list(self._actors):
-                self.stop(name)
+        if self.settings["lasting"]:
+            self.lend_cpus(False)
+        else:
+            ray.kill(self._owner)
         ray.shutdown()

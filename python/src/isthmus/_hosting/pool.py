@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import abc
+import hashlib
 import time
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -34,6 +35,9 @@ class Pool(abc.ABC):
             for name, amount in settings["resources"].items()
             if amount
         }
+        own = settings["keys"].get("worker") or str(settings["connect"])
+        #: Tells the nodes of this scheduler, and of earlier leaders, from those of others on the engine.
+        self.cluster = hashlib.blake2b(own.encode(), digest_size=8).hexdigest()
         #: For the scheduler's log.
         self.warnings: list[str] = []
         self._waiting_since: dict[str, float] = {}
@@ -90,6 +94,14 @@ class Pool(abc.ABC):
     @abc.abstractmethod
     def names(self) -> list[str]:
         """All nodes that run or wait for room."""
+
+    @abc.abstractmethod
+    def lend_cpus(self, is_lending: bool) -> None:
+        """Let the engine use the cpus of the nodes, also of later ones, or hold them again. Nodes stay."""
+
+    @abc.abstractmethod
+    def driver_environment(self) -> dict[str, str]:
+        """The variables with which drivers on this machine reach the engine."""
 
     @abc.abstractmethod
     def close(self) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import threading
+import time
 from collections import deque
 from contextlib import suppress
 from contextvars import copy_context
@@ -12,10 +13,14 @@ from typing import TYPE_CHECKING, Any, Protocol
 from .._base import limits
 from .._ledger import label_of
 from .._outcomes import Output, RawOutcome, decode
+from ..errors import IsthmusError
 from ..future import Future
 from ..options import TaskOptions
+from .driver_output import DriverOutput
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from .outbox import Outbox
 
 
@@ -57,11 +62,14 @@ class Forwarder:
     """Prints the output of tasks in the order in which they ended, in a thread of its own.
 
     The terminal may be slow, and the thread that serves the client must never wait for it.
+    `ask` calls the verb `output` of the service `actors`.
     """
 
-    def __init__(self, outbox: Outbox) -> None:
-        self._outbox = outbox
-        self._waiting: deque[tuple[str, RawOutcome]] = deque()
+    def __init__(self, outbox: Outbox, ask: Callable[..., Any]) -> None:
+        self._outbox, self._ask = outbox, ask
+        self._waiting: deque[tuple[str | DriverOutput, RawOutcome]] = deque()
+        self._drivers: dict[Future[Any], DriverOutput] = {}
+        self._ask_at = 0.0
         self._bytes = self._dropped = 0
         self._closed = False
         self._changed = threading.Condition()
@@ -75,6 +83,13 @@ class Forwarder:
         self._thread = threading.Thread(target=self._run, name="isthmus-output", daemon=True)
         self._thread.start()
 
+    def started(self, future: Any) -> None:
+        """Called when a task has run for a moment."""
+        if _is_driver(future):
+            with self._changed:
+                self._drivers.setdefault(future, DriverOutput())
+                self._changed.notify_all()
+
     def arrived(self, future: Future[Any], raw: RawOutcome) -> None:
         """Called with each outcome that may contain output."""
         name = self._name(*label_of(future)) or future.task_id
@@ -83,7 +98,9 @@ class Forwarder:
                 self._dropped += 1
                 return
             self._bytes += len(raw.body)
-            self._waiting.append((name, raw))
+            self._waiting.append(
+                (self._drivers.pop(future, DriverOutput()) if _is_driver(future) else name, raw)
+            )
             self._changed.notify_all()
 
     def close(self) -> None:
@@ -117,25 +134,49 @@ class Forwarder:
 
     def _run(self) -> None:
         while True:
+            self._follow_drivers()
             with self._changed:
                 self._is_showing = False
                 self._changed.notify_all()
-                while not self._waiting and not self._closed:
-                    self._changed.wait()
                 if not self._waiting:
-                    return
+                    if self._closed:
+                        return
+                    self._changed.wait(limits.DRIVER_OUTPUT_SECONDS if self._drivers else None)
+                    continue
                 self._is_showing = True
                 name, raw = self._waiting.popleft()
                 self._bytes -= len(raw.body)
                 dropped, self._dropped = self._dropped, 0
-            self._context.run(self._show, name, decode(raw)[0].output)
+            if isinstance(name, DriverOutput):
+                self._context.run(name.finish, raw)
+            else:
+                self._context.run(self._show, name, decode(raw)[0].output)
             if dropped:
                 words = f"the output of {dropped} tasks came faster than it could be shown; see future.output"
                 _write("isthmus", words, sys.stderr)
 
+    def _follow_drivers(self) -> None:
+        if not self._drivers or self._closed or time.monotonic() < self._ask_at:
+            return
+        self._ask_at = time.monotonic() + limits.DRIVER_OUTPUT_SECONDS
+        for future, output in self._drivers.copy().items():
+            if future.done():
+                self._drivers.pop(future, None)
+                continue
+            # The session has ended, which the future reports.
+            with suppress(IsthmusError, RuntimeError):
+                offsets = list(output.offsets.values())
+                for row in self._ask(task=future.task_id, attempt=output.attempt, offsets=offsets):
+                    self._context.run(output.show, *row)
+
     def _show(self, name: str, output: Output) -> None:
         _write(name, output.stdout, sys.stdout)
         _write(name, output.stderr, sys.stderr)
+
+
+def _is_driver(future: Any) -> bool:
+    options = label_of(future)[1]
+    return options.drives is not None and options.role is None
 
 
 def _write(name: str, text: str, stream: Any) -> None:

@@ -159,6 +159,8 @@ class Receiver:
         elif record.type == wire.STARTED:
             for _, sequence, _ in wire.decode_attempts(frame, record):
                 ledger.started(sequence)
+                if self.forwarder is not None:
+                    self.forwarder.started(ledger.table.get(sequence))
         elif record.type == wire.SUSPENDED:
             self._suspension.take(*wire.decode_report(frame, record, attachments))
         elif record.type == wire.DIRECT_OFFER and ledger.direct is not None:

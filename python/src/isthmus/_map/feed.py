@@ -389,7 +389,7 @@ def map_chunks(
     # These options apply to single calls, so each call becomes a task of its own.
     single = options.idempotent is False or options.is_concurrent or getattr(function, "never_chunked", False)
     single = single or options.retries is not None or options.result is not None or is_foreign
-    single = single or (options.timeout is not None and chunksize is None)
+    single = single or (options.timeout is not None and chunksize is None) or options.drives is not None
     if options.timeout is not None and not single:
         options = replace(options, timeout=options.timeout * (chunksize or 1))
     remaining = min((_length(iterable) for iterable in iterables), default=0)

@@ -96,7 +96,7 @@ def enqueue(
         data = with_context(codec, data, options.name)
     definition, arguments = records.payload(*defined), records.payload(codec, data)
     code = code_digest = b""
-    if about["kind"] == wire.KIND_PYTHON:
+    if about["kind"] == wire.KIND_PYTHON or options.drives:
         code, code_digest = _code(calls.engine, options, len(definition))
     # The definition runs with the Python of the client that has sent it.
     name = blake2b(packed(about) + code_digest + bytes(sys.version_info[:2]), digest_size=16).hexdigest()

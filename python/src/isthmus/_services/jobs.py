@@ -80,21 +80,21 @@ def describe(
             f"({limits.MESSAGE_BYTES_MAX} bytes). Nothing was sent. Let it read the data from a file",
             size,
         )
-    fields = options.fields()
+    fields, payloads = options.fields(), [records.payload(codec, part) for part in parts]
     arguments = {
         "kind": kind,
         "digest": blake2b(parts[0], digest_size=16).digest(),
         "options": len(fields).to_bytes(4, "little") + wire.encode_fields(fields, fields),
         "function": name,
     }
-    if kind == wire.KIND_PYTHON and with_code:
+    if (kind == wire.KIND_PYTHON or options.drives) and with_code:
         code, loss = _kept_code(engine, options, limits.MESSAGE_BYTES_MAX - size)
         if loss:
             _report_loss(engine, asked, name, loss)
         if code:
             arguments["code"] = True
-            parts.append(code)
-    return arguments, b"".join(records.payload(codec, part) for part in parts)
+            payloads.append(records.payload(wire.PICKLE, code))
+    return arguments, b"".join(payloads)
 
 
 def warn_of_initializer(client: Owner, asked: str, job: dict[str, object]) -> None:
@@ -134,6 +134,8 @@ def _kept_code(engine: Engine, options: TaskOptions, room: int) -> tuple[bytes, 
 def _sharing(function: Callable[..., Any], options: TaskOptions, unfinished_max: int | None) -> TaskOptions:
     """Let served threads and coroutines share an executor. They would otherwise take a slot each."""
     if not unfinished_max or options.concurrency or options.has_engine or options.mode in {None, "process"}:
+        return options
+    if options.drives:
         return options
     forms = function, inspect.unwrap(function), type(function).__call__
     if options.mode == "thread" and any(map(inspect.iscoroutinefunction, forms)):

@@ -18,6 +18,8 @@ from ..options import TaskOptions
 def obstacle(engine: Engine, name: str, options: TaskOptions) -> str:
     """Why a call with these options cannot be tied to the engine `name`; empty if it can."""
     ledger = engine.ledger
+    if options.drives:
+        return f"the call is a driver of {options.drives.capitalize()}"
     if options.role is not None or options.is_concurrent or options.cache:
         return "actors and the options cache and concurrency need the workers of Isthmus"
     if options.backend not in {None, name}:

@@ -86,7 +86,7 @@ class Tie:
             return getattr, (RAY.actor_of(handle), RAY.method_name_of(handle))
         if kind == "ClientActorHandle":
             return self._in_ray(handle, "the call contains {!r}", "call the actor from this program")
-        if why := self._tie(name):
+        if self.options.drives != name and (why := self._tie(name)):
             self._warnings.add(
                 f"a call contains {name.capitalize()}'s {kind.strip('_').removesuffix('Metadata')}, but runs "
                 f"outside of {name.capitalize()}, because {why}"

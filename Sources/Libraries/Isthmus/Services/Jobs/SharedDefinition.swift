@@ -19,7 +19,7 @@ struct SharedDefinition {
         identity.uint8(function.kind.rawValue)
         identity.raw(job.definition.bytes)
         identity.fields(options.fields)
-        if function.kind == .python, let code = try session.shipment.forEnqueued() {
+        if options.needsCode(for: function), let code = try session.shipment.forEnqueued() {
             guard !session.shipment.hasCode || (options.placement.backend ?? "native") == "native" else {
                 throw .invalidOptions(
                     "enqueue cannot bring files or packages to the engine of the option backend")

@@ -1,0 +1,1 @@
+../../../examples/three-engines/Sources/ThreeEngines/main.swift

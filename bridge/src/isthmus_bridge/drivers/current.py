@@ -1,0 +1,53 @@
+"""What each process of a driver knows about that driver. It is in the environment, so children have it."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import json
+import os
+from typing import Any, Final, NamedTuple
+
+__all__ = ["ENGINE", "FOLDER", "NOTES", "SHIPPED", "Shipped", "adapter", "name", "note", "shipped"]
+
+ENGINE: Final = "ISTHMUS_DRIVES"
+"""The variable with the name of the engine. It is set for the whole driver worker."""
+FOLDER: Final = "ISTHMUS_DRIVER_FOLDER"
+"""The variable with the private folder in which each running driver of that worker has its notes."""
+NOTES: Final = "ISTHMUS_DRIVER_NOTES"
+SHIPPED: Final = "ISTHMUS_DRIVER_SHIPPED"
+
+
+class Shipped(NamedTuple):
+    """What the driver's client has brought, and the engine's workers therefore need too."""
+
+    working_dir: str | None = None
+    modules: str | None = None
+    """The folder that contains the client's `py_modules`."""
+    variables: tuple[str, ...] = ()
+    """The names in the client's `env`."""
+
+
+def adapter() -> Any:
+    """The module for this engine. It has `install()` for a driver, and `clean_up(name, notes)`."""
+    return importlib.import_module(f"isthmus_bridge.drivers.of_{os.environ[ENGINE]}")
+
+
+def name() -> str:
+    """Hexadecimal digits that no other attempt of any driver has."""
+    return os.path.basename(os.environ[NOTES])
+
+
+def shipped() -> Shipped:
+    """See `Shipped`."""
+    return Shipped(*json.loads(os.environ.get(SHIPPED, "[]")))
+
+
+def note(*lines: str) -> None:
+    """Record what `clean_up` has to remove if this driver is stopped. Call it before that is created."""
+    # The file is gone once the driver has ended.
+    with (
+        contextlib.suppress(FileNotFoundError),
+        open(os.open(os.environ[NOTES], os.O_WRONLY | os.O_APPEND), "wb", buffering=0) as file,
+    ):
+        file.write("".join(f"{line}\n" for line in lines).encode())

@@ -1,0 +1,106 @@
+"""The executor of a driver worker. It runs one task, command or actor, and is then replaced.
+
+Ray and Dask tie what a program has made to its connection, and so the end of the process releases it.
+"""
+
+from __future__ import annotations
+
+import atexit
+import json
+import os
+import sys
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import _isthmus
+from isthmus_bridge import endings, executor, state
+from isthmus_bridge.drivers import current, limits, notes
+from isthmus_bridge.runtime import client_features
+from isthmus_bridge.shipping.modules import MODULES, WORKING
+from isthmus_bridge.shipping.sessions import PLANNED, tenants
+
+if TYPE_CHECKING:
+    from isthmus_bridge import results
+
+__all__ = ["main"]
+
+_ENDED: Final = PLANNED + "its driver has ended"
+
+
+class DriverExecutor(executor.Executor):
+    """See the module."""
+
+    _notes: Path | None = None
+
+    def serve(self) -> None:
+        """See `Executor`."""
+        while (work := _isthmus.next()) is not None:
+            self.handle(*work)
+
+    def _call(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
+        if self._notes is None and self.refusal(session) is None:
+            self._notes = notes.create(os.environ[current.FOLDER])
+            _await_clean_up()
+            _prepare_environment(self._notes)
+            if _isthmus.run_command(str(self._notes)):
+                raise state.RestoreError(_ENDED)
+            current.adapter().install()
+        super()._call(kind, session, function, payload, rest)
+
+    def _end_host(self) -> None:
+        # An actor that is ended in order has not been stopped in its work.
+        if self._notes is not None:
+            self._notes.unlink(missing_ok=True)
+        super()._end_host()
+
+    def _finish(
+        self, status: int, reason: int, detail: str, parts: tuple[results.Part, ...], neutral: bytes = b""
+    ) -> None:
+        if self._actor_of is not None:
+            super()._finish(status, reason, detail, parts, neutral)
+            return
+        if status in {endings.VALUE, endings.EXCEPTION} and self._notes is not None:
+            while client_features.when_replaced:
+                client_features.when_replaced.pop()()
+            self._notes.unlink(missing_ok=True)
+            # As at the end of a program. Ray, for one, now prints the last output of its workers.
+            atexit._run_exitfuncs()
+            self._flush()
+        if metrics := sys.modules.get("isthmus_bridge.runtime.metric_reports"):
+            metrics.reporter.flush()
+        try:
+            _isthmus.neutral_value(neutral) if neutral else _isthmus.finish(status, reason, detail, parts)
+        finally:
+            # Not even an interrupt may leave this process to another driver.
+            if _isthmus.running() is None:
+                self._request_replacement(state.RestoreError(_ENDED))
+
+
+def main() -> None:
+    """Takes the place of `isthmus_bridge.executor.main`."""
+    executor.main(DriverExecutor)
+
+
+def _await_clean_up() -> None:
+    """A further attempt must not meet what the one before has left, such as an actor with the same name."""
+    until = time.monotonic() + limits.CLEAN_UP_SECONDS
+    for path in notes.abandoned(os.environ[current.FOLDER]):
+        while path.exists() and time.monotonic() < until:
+            time.sleep(limits.LOOK_SECONDS)
+
+
+def _prepare_environment(notes_file: Path) -> None:
+    shipped, tenant = current.Shipped(), tenants.current
+    if tenant is not None:
+        version = tenant.version
+        folders = [os.path.join(version.folder.path, one) if version else "" for one in (WORKING, MODULES)]
+        working_dir, modules = (one if os.path.isdir(one) else None for one in folders)
+        variables = tuple(name for name in tenant.env if not name.startswith("ISTHMUS_"))
+        shipped = current.Shipped(working_dir, modules, variables)
+    os.environ.update({current.NOTES: str(notes_file), current.SHIPPED: json.dumps(shipped)})
+    # Through a pipe, Python would keep a script's output until its end.
+    os.environ.setdefault("PYTHONUNBUFFERED", "1")
+    startup = Path(__file__).with_name("startup")
+    for name, folder in (("PATH", os.path.dirname(sys.executable)), ("PYTHONPATH", str(startup))):
+        os.environ[name] = os.pathsep.join(filter(None, [folder, os.environ.get(name)]))

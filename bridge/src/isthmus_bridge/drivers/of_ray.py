@@ -1,0 +1,146 @@
+"""Makes `ray.init` in a driver join the Ray of the cluster. Each driver is a job of Ray."""
+
+from __future__ import annotations
+
+import functools
+import logging
+import os
+import socket
+import sys
+import warnings
+from typing import Any, Final
+
+from isthmus_bridge.adapters import RAY
+from isthmus_bridge.backends import ray_local
+from isthmus_bridge.drivers import current
+from isthmus_bridge.runtime.after_import import after_import
+
+__all__ = ["clean_up", "environment", "install"]
+
+_ADDRESSES: Final = "ISTHMUS_RAY_ADDRESSES"
+"""The variable with the address that drivers use, and then that of the client server."""
+_OF_NEW_CLUSTERS: Final = (
+    "num_cpus", "num_gpus", "resources", "labels", "object_store_memory", "object_spilling_directory",
+    "_memory", "_system_config", "_enable_object_reconstruction", "_node_name", "_node_ip_address",
+    "_temp_dir", "_plasma_directory", "_redis_password",
+)  # fmt: skip
+"""The arguments of `ray.init` that describe the cluster which it would start."""
+
+
+def environment(client_server: str) -> dict[str, str]:
+    """The variables of a driver worker on this machine. This process is connected to that server."""
+    import ray
+
+    through_client = f"ray://{client_server}"
+    nodes = [node for node in ray.nodes() if node["Alive"] and _is_here(node)]
+    address = ray.get_runtime_context().gcs_address if nodes else through_client
+    variables = {
+        "RAY_ADDRESS": address,
+        _ADDRESSES: f"{address} {through_client}",
+        "RAY_ENABLE_AUTO_CONNECT": "1",
+        "RAY_ENABLE_UV_RUN_RUNTIME_ENV": "0",
+    }
+    is_confined = any(node["NodeManagerAddress"] == "127.0.0.1" for node in nodes)
+    return variables | (ray_local.ENVIRONMENT if is_confined else {})
+
+
+def _is_here(node: dict[str, Any]) -> bool:
+    """Whether a driver can use the raylet of this node. Without one, Ray offers only its client."""
+    host = node["NodeManagerAddress"]
+    try:
+        with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
+            probe.bind((host, 0))
+    except OSError:
+        return False
+    return os.access(node["RayletSocketName"], os.W_OK)
+
+
+def install() -> None:
+    """See `current.adapter`."""
+    after_import("ray", _adapt)
+    if os.environ[_ADDRESSES].startswith("ray://"):
+        after_import("ray.data", _explain_client)
+
+
+def _explain_client(_: object) -> None:
+    warnings.warn(
+        "this driver reaches Ray through Ray Client, with which Ray Data works only inside remote functions. "
+        "To use it directly, run the backend or the scheduler of Isthmus on a machine of the Ray cluster",
+        RuntimeWarning,
+        stacklevel=1,
+    )
+
+
+def _adapt(ray: Any) -> None:
+    usual, ours = ray.init, os.environ[_ADDRESSES].split()
+
+    @functools.wraps(usual)
+    def init(address: str | None = None, **settings: Any) -> Any:
+        ignored = [name for name in _OF_NEW_CLUSTERS if settings.pop(name, None) is not None]
+        if (address or os.environ.get("RAY_ADDRESS")) not in {None, "auto", *ours}:
+            ignored.insert(0, "address")
+        if ignored:
+            message = f"this driver joins the Ray of its cluster, so ray.init ignores {', '.join(ignored)}"
+            warnings.warn(message, RuntimeWarning, stacklevel=2)
+        given = settings.get("runtime_env") or getattr(settings.get("job_config"), "runtime_env", None)
+        if runtime_env := _with_shipped(dict(given or {})):
+            settings["runtime_env"] = runtime_env
+        context = usual(ours[0], **settings)
+        current.note(ray.get_runtime_context().get_job_id())
+        return context
+
+    # A function that names `ray.init` is pickled by this reference, and must find it here.
+    init.__module__ = "ray"
+    ray.init = init
+
+
+def _with_shipped(runtime_env: dict[str, Any]) -> dict[str, Any]:
+    """Add what the client has brought. The program's own entries have precedence."""
+    shipped = current.shipped()
+    variables = {name: os.environ[name] for name in shipped.variables if name in os.environ}
+    if shipped.working_dir and not runtime_env.get("working_dir"):
+        runtime_env["working_dir"] = root = shipped.working_dir
+        # Ray puts a script's own folder on the path of its workers only if there is no working_dir.
+        if inner := [os.path.relpath(one, root) for one in sys.path if one.startswith(root + os.sep)]:
+            variables["PYTHONPATH"] = os.pathsep.join([*inner, "${PYTHONPATH}"])
+    if shipped.modules:
+        names = sorted(set(os.listdir(shipped.modules)) - {"__pycache__"})
+        paths = [os.path.join(shipped.modules, name) for name in names]
+        runtime_env["py_modules"] = [*(runtime_env.get("py_modules") or ()), *paths]
+    if variables:
+        runtime_env["env_vars"] = variables | (runtime_env.get("env_vars") or {})
+    return runtime_env
+
+
+def clean_up(_name: str, notes: list[str]) -> None:
+    """Remove the detached actors and placement groups of these jobs. Ray itself removes all else."""
+    import ray
+
+    # It is local, so that it is pickled by value. Ray's workers may not have this package.
+    def remove(jobs: list[str], open_channel: Any) -> None:
+        from ray.core.generated import gcs_service_pb2 as requests
+        from ray.core.generated.gcs_service_pb2_grpc import ActorInfoGcsServiceStub
+        from ray.util.placement_group import PlacementGroup
+
+        # Ray's own functions find and kill only actors that have a name.
+        unlimited = [("grpc.max_receive_message_length", -1)]
+        actors = ActorInfoGcsServiceStub(open_channel(ray.get_runtime_context().gcs_address, unlimited))
+        for job in map(bytes.fromhex, jobs):
+            request = requests.GetAllActorInfoRequest(filters={"job_id": job})
+            for actor in actors.GetAllActorInfo(request).actor_table_data:
+                # Ray's libraries share theirs among all jobs.
+                module = actor.function_descriptor.python_function_descriptor.module_name
+                if actor.job_id == job and actor.is_detached and not module.startswith("ray."):
+                    how = {"actor_id": actor.actor_id, "force_kill": True, "no_restart": True}
+                    actors.KillActorViaGcs(requests.KillActorViaGcsRequest(**how))
+        for group, about in ray.util.placement_group_table().items():
+            # The id of a group ends with that of its job.
+            if group.endswith(tuple(jobs)) and about["state"] != "REMOVED":
+                ray.util.remove_placement_group(PlacementGroup(ray.PlacementGroupID.from_hex(group)))
+
+    address, arguments = os.environ[_ADDRESSES].split()[0], (notes, RAY.init_grpc_channel)
+    ray.init(address, logging_level=logging.ERROR, log_to_driver=False)
+    if address.startswith("ray://"):
+        ray.get(ray.remote(num_cpus=0)(remove).remote(*arguments))
+    else:
+        remove(*arguments)

@@ -1,0 +1,1 @@
+"""Code for Dask, Ray and Celery, none of which mentions Isthmus."""

@@ -1,0 +1,41 @@
+"""Keeps the driver worker of a backend running, once the scheduler has asked for it."""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import os
+import sys
+from typing import Final
+
+from isthmus_bridge.backends.base import Backend
+from isthmus_bridge.drivers.supervisor import Supervisor
+
+_logger: Final = logging.getLogger("isthmus.backend")
+
+
+class DriverWorker:
+    """`asked` has the arguments of `isthmus.backend_worker`."""
+
+    def __init__(self, asked: argparse.Namespace, backend: Backend) -> None:
+        engine, _, place = asked.address.partition("?")[0].partition(":")
+        self._supervisor = Supervisor(engine, owns_engine=not place)
+        self._backend, self._schedulers, self._problem = backend, asked.scheduler, ""
+        given = os.environ.get("ISTHMUS_WORKER_COMMAND", "").splitlines() if asked.embedded else []
+        self._command = given or [sys.executable, "-m", "isthmus", "worker"]
+        self._command += ["--keys", asked.keys] if asked.keys else []
+        self._command += [f"--label={label}" for label in asked.label]
+
+    def keep_running(self, leader: str) -> None:
+        """Call it often while the engine is ready and the scheduler at `leader` has welcomed the backend."""
+        if leader not in self._schedulers:
+            # The backend has learnt this one by gossip.
+            self._schedulers = leader
+        try:
+            variables = self._backend.driver_environment()
+            self._supervisor.keep_running([*self._command, "--connect", self._schedulers], variables)
+        except Exception as error:
+            # The backend's own calls must go on.
+            if repr(error) != self._problem:
+                self._problem = repr(error)
+                _logger.warning("the driver worker cannot be started yet: %s", self._problem)
