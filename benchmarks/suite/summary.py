@@ -13,6 +13,10 @@ _POOL = "ProcessPoolExecutor"
 CASES = {
     ("tasks", "submit each, gather all", "Ray"): "empty tasks: they travel in batches",
     ("swift_calls", "many calls at once", "FastAPI, bare socket"): "many calls from Swift: batches, no HTTP",
+    ("actors", "calls of an actor, one at a time", "Ray's compiled graph"): (
+        "a lone call of an actor: it goes straight to its process"
+    ),
+    ("swift_calls", "a call on a handle", "FastAPI, bare socket"): "a call on a handle: the same, from Swift",
     ("transfers", "shuffle of 2 GB over 4 workers, one machine", "Dask"): (
         "a shuffle on one machine: workers share memory"
     ),

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 from backend_engines import SECONDS
 from backend_tasks import started
-from kit.cluster import eventually, is_alive
+from kit.cluster import eventually, is_alive, temporary_cluster
+from kit.needs import require
 
 import isthmus
 
@@ -172,6 +173,16 @@ def test_a_driver_runs_again_after_its_worker_was_killed(driving):
         driving.options(timeout=0.2).submit(time.sleep, SECONDS).result(SECONDS)
 
 
+@pytest.mark.engines("dask")
+@pytest.mark.usefixtures("client")
+def test_a_scheduler_with_keys_runs_no_driver_by_default(engine):
+    with temporary_cluster() as own:
+        access = "--listen", "tcp://127.0.0.1:0", "--keys", str(own.make_keys())
+        own.scheduler(*access, "--on", engine.address, "--unservable-grace", "0")
+        with pytest.raises(isthmus.TaskRefused, match="could read its keys"):
+            own.client().options(drives="dask").submit(abs, 1).result(SECONDS)
+
+
 @ray_only
 def test_a_script_of_ray_runs_unchanged(driving):
     done = driving.submit(isthmus.command("python", "bank/accounts.py", text=True)).result(SECONDS)
@@ -207,3 +218,27 @@ def test_nothing_of_a_killed_driver_stays_on_ray(driving, tmp_path, capsys):
     os.kill(driver, signal.SIGKILL)
     assert future.result(SECONDS) == []
     eventually(lambda: not is_alive(holder), "the end of the actor")
+
+
+@ray_only
+@pytest.mark.long
+@pytest.mark.usefixtures("client")
+def test_a_driver_beside_no_raylet_uses_the_client_of_ray(engine, tmp_path, capsys):
+    require("namespaces")
+    (tmp_path / "units.py").write_text("NAME = 'shipped'")
+    hide = "unshare", "-rm", "sh", "-c", 'mount -t tmpfs none "$0" && exec "$@"', str(engine.short)
+    with temporary_cluster() as own:
+        own.scheduler()
+        backend = sys.executable, "-m", "isthmus.backend_worker", engine.address, "--scheduler", own.address
+        engine.run("remote", *hide, *backend, ISTHMUS_CODE_DIR=str(tmp_path / "code"))
+        try:
+            driving = own.client(
+                working_dir=PROGRAMS, py_modules=[tmp_path / "units.py"], env={"REGION": "eu"},
+                forward_output=True,
+            ).options(drives="ray", timeout=SECONDS)  # fmt: skip
+            eventually(driving.client.nodes, "the backend", SECONDS)
+            assert driving.submit(os.getenv, "RAY_ADDRESS").result(SECONDS) == engine.address
+            test_a_script_of_ray_runs_unchanged(driving)
+            test_nothing_of_a_killed_driver_stays_on_ray(driving, tmp_path, capsys)
+        finally:
+            engine.kill("remote")

@@ -113,7 +113,9 @@ import Testing
     }
 
     @Test func `A repeated call sees each change of its method`() async throws {
-        let module = try await PythonInterpreter.shared.makeModule(
+        // An interpreter that has got a closure, as the shared one may have, takes no short way.
+        let python = try await SharedCluster.client.makeInterpreter()
+        let module = try await python.makeModule(
             """
             import contextvars, pathlib
             seen = contextvars.ContextVar("seen", default="unset")

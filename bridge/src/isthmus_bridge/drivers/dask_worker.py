@@ -58,7 +58,8 @@ class Plugin(distributed.WorkerPlugin):  # type: ignore[misc]
 
     def setup(self, worker: Any) -> None:
         """Unpack the parcel."""
-        self._driver = Driver(vars(self).pop("parcel"), worker)
+        self._driver = Driver(self.parcel, worker)
+        del self.parcel
         if worker not in _adapted:
             _adapt(worker)
 
@@ -189,7 +190,7 @@ def _submit(pool: Any, usual: Any, /, *args: Any, **how: Any) -> Any:
     call = current.get()
     if call and call.driver and not call.pool:
         call.pool = pool
-        return usual(_in_thread, call, partial(*args, **how))
+        return usual(_in_thread, call, partial(args[0], *args[1:], **how))
     return usual(*args, **how)
 
 

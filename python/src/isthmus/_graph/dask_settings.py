@@ -104,6 +104,6 @@ def _differences(
     for name, value in list(section.items()):
         path, before = (*above, name), usual.get(_spelled(name), _ABSENT)
         if type(value) is dict and value and (before is _ABSENT or type(before) is dict):
-            yield from _differences(value, {} if before is _ABSENT else before, path)
+            yield from _differences(value, before if isinstance(before, dict) else {}, path)
         elif path in _inherited or type(value) is not type(before) or value != before:
             yield path, value
