@@ -16,7 +16,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from kit.cluster import RELEASE, ROOT, Cluster, descendants_of
+from kit.cluster import RELEASE, ROOT, Cluster, descendants_of, eventually
 
 import isthmus
 
@@ -45,6 +45,25 @@ def check_a_graph_on_several_engines(client: isthmus.Client) -> None:
     assert places == ["native", "ray", "native", "dask", "native"], places
 
 
+def check_that_ray_works_in_the_folder_of_its_driver(client: isthmus.Client) -> Path:
+    """Returns the folder of Ray's own files."""
+
+    def exchange_files() -> tuple[str, str]:
+        import ray
+
+        session = ray.init().address_info["session_dir"]
+        Path("asked").write_text("after init")
+        ray.get(ray.remote(lambda: Path("asked").rename("answered")).remote())
+        return Path("answered").read_text(), session
+
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "unique").write_text(folder)
+        with isthmus.Client(client.address, working_dir=folder) as shipping:
+            text, session = shipping.options(drives="ray").submit(exchange_files).result(SECONDS)
+    assert text == "after init"
+    return Path(session).parent
+
+
 def check_that_a_missing_client_server_is_named() -> None:
     """This needs a Ray of `ray.init`, in a network of its own because `ray:auto` means a fixed port."""
     import pytest
@@ -61,7 +80,9 @@ def product() -> Iterator[list[str]]:
     backends = ["ray?slots=1", "dask?slots=1"]
     with isthmus.Client(slots=1, swift=RELEASE / "TestFunctions", backends=backends) as client:
         check_a_graph_on_several_engines(client)
+        of_ray = check_that_ray_works_in_the_folder_of_its_driver(client)
         yield [client.options(backend=name).submit(home).result(SECONDS) for name in ("ray", "dask")]
+    eventually(lambda: not of_ray.exists(), "the removal of Ray's folder")
 
 
 @contextlib.contextmanager

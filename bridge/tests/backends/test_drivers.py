@@ -98,6 +98,13 @@ def test_a_command_has_the_code_of_its_client_and_its_output_arrives_once_while_
 
 
 @celery_only
+def test_a_command_finds_installed_packages_before_appended_folders(driving, tmp_path):
+    (tmp_path / "cloudpickle.py").write_text("raise ImportError")
+    script = 'PYTHONPATH=$PYTHONPATH:$0 ISTHMUS_PATH_LAST=$0 python -c "import cloudpickle"'
+    assert driving.submit(isthmus.command("sh", "-c", script, tmp_path)).result(SECONDS).returncode == 0
+
+
+@celery_only
 def test_drivers_nest_and_run_as_jobs_and_streams(driving):
     def outer():
         client = isthmus.current()
@@ -188,6 +195,29 @@ def test_a_script_of_ray_runs_unchanged(driving):
     done = driving.submit(isthmus.command("python", "bank/accounts.py", text=True)).result(SECONDS)
     assert "balances: [103.0, 206.0] in eu, shipped\n" in done.stdout
     assert "ray.init ignores num_cpus" in done.stderr
+
+
+@ray_only
+def test_an_actor_outlives_a_call_that_is_stopped_while_it_waits_for_ray(driving):
+    class Waiter:
+        def __init__(self):
+            import ray
+
+            self.never, self.kept = ray.remote(resources={"none": 1})(lambda: 0).remote(), ray.put(7)
+
+        def get(self, name):
+            import ray
+
+            return ray.get(getattr(self, name))
+
+    waiter = driving.options(grace=SECONDS).actor(Waiter)
+    assert waiter.get("kept").result(SECONDS) == 7
+    with pytest.raises(isthmus.TaskTimeout):
+        waiter.options(timeout=0.3).get("never").result(SECONDS)
+    assert waiter.get("kept").result(SECONDS) == 7
+    waiter.kill()
+    with pytest.raises(TypeError, match="ObjectRef, which ends with it"):
+        driving.submit(lambda: [__import__("ray").put(7)]).result(SECONDS)
 
 
 @ray_only

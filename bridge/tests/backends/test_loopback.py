@@ -56,7 +56,8 @@ def run_sealed(case: str, folder: Path) -> dict[str, Any]:
     command = ["unshare", "-rn", "sh", "-c", SEAL, "sh", sys.executable, PROGRAM, case, report]
     # In the namespace each user is root, and would take root's folder for sockets.
     with tempfile.TemporaryDirectory() as runtime:
-        subprocess.run(command, cwd=folder, env=environment | {"XDG_RUNTIME_DIR": runtime}, check=True)
+        environment |= {"XDG_RUNTIME_DIR": runtime, "ISTHMUS_CODE_DIR": f"{runtime}/code"}
+        subprocess.run(command, cwd=folder, env=environment, check=True)
     return json.loads(report.read_text())
 
 

@@ -25,6 +25,7 @@ from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.driver import drive
 from isthmus_bridge.backends.loading import load
 from isthmus_bridge.drivers.limits import SLOTS_VARIABLE
+from isthmus_bridge.runtime import path_order
 
 from ._backend_worker.channel import SchedulerChannel
 from ._backend_worker.drivers import DriverWorker
@@ -41,6 +42,7 @@ _DISMISSED = 75
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run until SIGTERM or SIGINT, which drains the worker. A second signal ends it immediately."""
     asked = _parser().parse_args(arguments)
+    path_order.arrange()
     logging.basicConfig(format="%(asctime)s %(levelname)s %(name)s: %(message)s", level=logging.WARNING)
     logging.getLogger("isthmus").setLevel(logging.INFO)
     try:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from typing import Any
 
 import dask.config
@@ -40,14 +39,7 @@ class Cluster(distributed.SpecCluster):  # type: ignore[misc]
 
     def __init__(self, slots: int) -> None:
         self._sockets = folders.for_sockets(dask_sockets.NAME_BYTES_MAX)
-        # The pipe is also closed if this process is killed, as that of an embedded cluster is.
-        self._sweeper = subprocess.Popen(
-            ["/bin/sh", "-c", 'read -r _; rm -rf -- "$0"', self._sockets.name],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            start_new_session=True,
-        )
+        self._sweeper = folders.sweeper(self._sockets.name)
         dask.config.update_defaults(CLUSTER_DEFAULTS)
         dask.config.set({dask_sockets.FOLDER: self._sockets.name})
         place = {"protocol": dask_sockets.SCHEME, "host": dask_sockets.HOST, "dashboard": False}

@@ -240,7 +240,7 @@ class RayBackend(GroupingBackend):
         self._function = ray.remote(_function())
         self._run = self._function.options(**self._how)
         self._package = ray.put(tuple(carried()))
-        self._for_drivers = cache(partial(of_ray.environment, address))
+        self._for_drivers = cache(partial(of_ray.environment, address, is_own=self._address is None))
         self._count_resources()
         self._looked = time.monotonic()
         self._needs_cluster = True

@@ -49,8 +49,14 @@ class Head:
         )
         environment = {**HEAD_ENVIRONMENT, **os.environ}
         self._errors = Path(self._folder.name, "start.err")
+        self._sweeper = folders.sweeper(self._folder.name)
+        assert self._sweeper.stdin is not None
+        # Ray writes to the folder until it has ended, so its leader keeps the pipe open too.
+        pipes = [self._sweeper.stdin.fileno()]
         with self._errors.open("wb") as file:
-            self._process = following.start(command, env=environment, stdout=subprocess.DEVNULL, stderr=file)
+            self._process = following.start(
+                command, env=environment, stdout=subprocess.DEVNULL, stderr=file, pass_fds=pipes
+            )
 
     def wait(self, wait_closed: Callable[[float], bool]) -> str:
         """Wait until it listens. Returns why it does not, or an empty string."""
@@ -69,4 +75,6 @@ class Head:
     def end(self) -> None:
         """End its processes, and remove its files."""
         following.end(self._process)
+        if self._sweeper.returncode is None:
+            self._sweeper.communicate()
         self._folder.cleanup()

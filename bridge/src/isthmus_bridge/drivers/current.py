@@ -8,7 +8,7 @@ import json
 import os
 from typing import Any, Final, NamedTuple
 
-__all__ = ["ENGINE", "FOLDER", "NOTES", "SHIPPED", "Shipped", "adapter", "name", "note", "shipped"]
+__all__ = ["ENGINE", "FOLDER", "NOTES", "SHIPPED", "STARTUP", "Shipped", "adapter", "name", "note", "shipped"]
 
 ENGINE: Final = "ISTHMUS_DRIVES"
 """The variable with the name of the engine. It is set for the whole driver worker."""
@@ -16,6 +16,8 @@ FOLDER: Final = "ISTHMUS_DRIVER_FOLDER"
 """The variable with the private folder in which each running driver of that worker has its notes."""
 NOTES: Final = "ISTHMUS_DRIVER_NOTES"
 SHIPPED: Final = "ISTHMUS_DRIVER_SHIPPED"
+STARTUP: Final = os.path.join(os.path.dirname(os.path.abspath(__file__)), "startup")
+"""The folder of our `sitecustomize`."""
 
 
 class Shipped(NamedTuple):

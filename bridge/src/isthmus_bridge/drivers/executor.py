@@ -10,7 +10,6 @@ import json
 import os
 import sys
 import time
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import _isthmus
@@ -21,11 +20,14 @@ from isthmus_bridge.shipping.modules import MODULES, WORKING
 from isthmus_bridge.shipping.sessions import PLANNED, tenants
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from isthmus_bridge import results
 
 __all__ = ["main"]
 
 _ENDED: Final = PLANNED + "its driver has ended"
+_HANDLES: Final = {("distributed", "Future"), ("ray", "ObjectRef"), ("ray", "ClientObjectRef")}
 
 
 class DriverExecutor(executor.Executor):
@@ -47,6 +49,16 @@ class DriverExecutor(executor.Executor):
                 raise state.RestoreError(_ENDED)
             current.adapter().install()
         super()._call(kind, session, function, payload, rest)
+
+    def _end_with_value(self, value: Any, call: Any, codec: int) -> None:
+        parts = value.values() if type(value) is dict else value if type(value) in {list, tuple} else [value]
+        for kind in set(map(type, parts)) if self._actor_of is None else ():
+            if (kind.__module__.partition(".")[0], kind.__name__) in _HANDLES:
+                raise TypeError(
+                    f"a driver cannot return the engine's {kind.__name__}, which ends with it: return "
+                    "the value, or keep the handle in an actor that has the option drives"
+                )
+        super()._end_with_value(value, call, codec)
 
     def _end_host(self) -> None:
         # An actor that is ended in order has not been stopped in its work.
@@ -101,6 +113,5 @@ def _prepare_environment(notes_file: Path) -> None:
     os.environ.update({current.NOTES: str(notes_file), current.SHIPPED: json.dumps(shipped)})
     # Through a pipe, Python would keep a script's output until its end.
     os.environ.setdefault("PYTHONUNBUFFERED", "1")
-    startup = Path(__file__).with_name("startup")
-    for name, folder in (("PATH", os.path.dirname(sys.executable)), ("PYTHONPATH", str(startup))):
+    for name, folder in (("PATH", os.path.dirname(sys.executable)), ("PYTHONPATH", current.STARTUP)):
         os.environ[name] = os.pathsep.join(filter(None, [folder, os.environ.get(name)]))

@@ -5,8 +5,10 @@ from __future__ import annotations
 import functools
 import logging
 import os
+import signal
 import socket
 import sys
+import threading
 import warnings
 from typing import Any, Final
 
@@ -19,6 +21,8 @@ __all__ = ["clean_up", "environment", "install"]
 
 _ADDRESSES: Final = "ISTHMUS_RAY_ADDRESSES"
 """The variable with the address that drivers use, and then that of the client server."""
+_IS_OWN: Final = "ISTHMUS_RAY_IS_OWN"
+"""This variable is not empty if the backend has started Ray, whose workers then see the driver's files."""
 _OF_NEW_CLUSTERS: Final = (
     "num_cpus", "num_gpus", "resources", "labels", "object_store_memory", "object_spilling_directory",
     "_memory", "_system_config", "_enable_object_reconstruction", "_node_name", "_node_ip_address",
@@ -27,7 +31,7 @@ _OF_NEW_CLUSTERS: Final = (
 """The arguments of `ray.init` that describe the cluster which it would start."""
 
 
-def environment(client_server: str) -> dict[str, str]:
+def environment(client_server: str, *, is_own: bool = False) -> dict[str, str]:
     """The variables of a driver worker on this machine. This process is connected to that server."""
     import ray
 
@@ -37,6 +41,7 @@ def environment(client_server: str) -> dict[str, str]:
     variables = {
         "RAY_ADDRESS": address,
         _ADDRESSES: f"{address} {through_client}",
+        _IS_OWN: "1" * is_own,
         "RAY_ENABLE_AUTO_CONNECT": "1",
         "RAY_ENABLE_UV_RUN_RUNTIME_ENV": "0",
     }
@@ -89,15 +94,53 @@ def _adapt(ray: Any) -> None:
         current.note(ray.get_runtime_context().get_job_id())
         return context
 
-    # A function that names `ray.init` is pickled by this reference, and must find it here.
-    init.__module__ = "ray"
-    ray.init = init
+    waits = [_stoppable(ray.get), _stoppable(ray.wait)] if "_isthmus" in sys.modules else []
+    for function in (init, *waits):
+        # It is pickled by this reference, which leads to Ray's own function on Ray's workers.
+        function.__module__ = "ray"
+        setattr(ray, function.__name__, function)
+
+
+def _stoppable(usual: Any) -> Any:
+    """While it waits, Ray drops all exceptions of signal handlers but `KeyboardInterrupt`."""
+    import _isthmus
+    from isthmus_bridge.cancellation import TaskCancelled
+
+    @functools.wraps(usual)
+    def wait(*args: Any, **settings: Any) -> Any:
+        if threading.current_thread() is not threading.main_thread():
+            return usual(*args, **settings)
+        handler: Any = signal.getsignal(_isthmus.STOP_SIGNAL)
+        stops: list[TaskCancelled] = []
+
+        def interrupt(*arguments: Any) -> None:
+            try:
+                handler(*arguments)
+            except TaskCancelled as stop:
+                stops.append(stop)
+                raise KeyboardInterrupt from None
+
+        try:
+            signal.signal(_isthmus.STOP_SIGNAL, interrupt)
+            return usual(*args, **settings)
+        finally:
+            signal.signal(_isthmus.STOP_SIGNAL, handler)
+            if stops:
+                raise stops[0] from None
+
+    return wait
 
 
 def _with_shipped(runtime_env: dict[str, Any]) -> dict[str, Any]:
     """Add what the client has brought. The program's own entries have precedence."""
     shipped = current.shipped()
     variables = {name: os.environ[name] for name in shipped.variables if name in os.environ}
+    if os.environ[_IS_OWN]:
+        # As after a plain `ray.init()`, the workers run in the driver's own folder, and not in a copy.
+        variables |= runtime_env.get("env_vars") or {}
+        path = [current.STARTUP, variables.get("PYTHONPATH"), os.environ.get("PYTHONPATH")]
+        own = {"PYTHONPATH": os.pathsep.join(filter(None, path)), "ISTHMUS_START_FOLDER": os.getcwd()}
+        return runtime_env | {"env_vars": variables | own}
     if shipped.working_dir and not runtime_env.get("working_dir"):
         runtime_env["working_dir"] = root = shipped.working_dir
         # Ray puts a script's own folder on the path of its workers only if there is no working_dir.

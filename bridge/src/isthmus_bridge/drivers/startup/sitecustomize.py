@@ -4,12 +4,19 @@ from __future__ import annotations
 
 import importlib.util
 import os
+import runpy
 import sys
 
 
 def _start() -> None:
     here = os.path.dirname(os.path.abspath(__file__))
     sys.path[:] = [folder for folder in sys.path if folder != here]
+    bridge = os.path.dirname(os.path.dirname(here))
+    runpy.run_path(os.path.join(bridge, "runtime", "path_order.py"))["arrange"]()
+    # A worker of Ray gets this variable. It stays in a working_dir that the program has given to Ray.
+    start = os.environ.pop("ISTHMUS_START_FOLDER", "")
+    if start and "working_dir_files" not in os.getcwd():
+        os.chdir(start)
     # This module hides the one that the environment itself may have.
     own = sys.modules.pop(__name__)
     try:
@@ -21,7 +28,6 @@ def _start() -> None:
     if not engine or "ISTHMUS_DRIVER_NOTES" not in os.environ or not importlib.util.find_spec(engine):
         return
     # This Python may not have the package, or another release of it.
-    bridge = os.path.dirname(os.path.dirname(here))
     spec = importlib.util.spec_from_file_location("isthmus_bridge", os.path.join(bridge, "__init__.py"))
     assert spec is not None
     sys.modules.setdefault(spec.name, importlib.util.module_from_spec(spec))
