@@ -168,6 +168,7 @@ def test_a_driver_gets_the_cpus_of_nodes_that_wait_for_it(host):
         assert (actor.pop().result(), set(host.workers())) == (1, workers)
 
 
+@pytest.mark.long
 def test_remote_works_in_a_task_on_ray_and_names_the_option_elsewhere(host):
     import ray
 

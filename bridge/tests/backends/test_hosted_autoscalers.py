@@ -1,4 +1,4 @@
-"""The autoscalers of Dask and Ray add machines for hosted workers, and remove them again."""
+"""The autoscalers of Dask and Ray follow the demand of hosted workers."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def test_an_adaptive_dask_grows_from_zero_and_shrinks_around_a_node(threads, slo
 
 @pytest.mark.long
 @pytest.mark.starts_ray
-def test_the_autoscaler_of_ray_grows_from_zero_and_shrinks_around_a_node(tmp_path):
+def test_the_autoscaler_of_ray_orders_machines_for_waiting_nodes(tmp_path):
     require("namespaces", "iproute2")
     alone = ["unshare", "-rn", "sh", "-ec", 'ip link set lo up; exec "$@"', "sh"]
     program = Path(__file__).with_name("hosted_ray_autoscaler.py")
