@@ -71,8 +71,8 @@ final class DriverWorkers: Part {
         if let problem = backends.problems[engine] { return "the backend \(engine) reports: \(problem)" }
         if isKnown(engine) {
             return "the driver worker of \(engine) has not joined: check that the engine answers, and that "
-                + "its backend has this release of Isthmus and allows drivers (ISTHMUS_DRIVER_SLOTS); the log "
-                + "of the backend or scheduler says more"
+                + "its backend has this release of Isthmus and allows drivers (ISTHMUS_DRIVER_SLOTS); "
+                + "the log of the backend or scheduler says more"
         }
         if !configuration.pools(on: engine).isEmpty {
             return "the drivers of \(engine) would run beside the scheduler, where they could read its keys: "

@@ -242,7 +242,7 @@ def _switch(running: list[Call]) -> None:
         os.environ[name] = text
     if folder:
         # A descriptor also leads back to a folder that has been removed.
-        back = os.open(".", os.O_PATH)
+        back = os.open(".", getattr(os, "O_PATH", os.O_RDONLY))
         _restore.callback(os.close, back)
         _restore.callback(os.fchdir, back)
         os.chdir(folder)
