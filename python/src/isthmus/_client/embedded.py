@@ -30,7 +30,6 @@ from typing import IO, Final
 
 from .._base import limits
 from .._base.folder import working_directory
-from .._graph import dask_settings
 from .._hyperlink import Hyperlink
 from ..errors import ClusterError
 from . import libpython
@@ -176,6 +175,15 @@ def import_path() -> dict[str, str]:
     return {name: os.pathsep.join(path for path in some if path not in own) for name, some in lists.items()}
 
 
+def _with_dask_settings(environment: dict[str, str]) -> dict[str, str]:
+    if "dask.config" not in sys.modules:
+        return environment
+    # It loads the engine, which other programs import while their cluster starts.
+    from .._graph import dask_settings
+
+    return dask_settings.inherited(environment)
+
+
 _running_clusters: weakref.WeakSet[Cluster] = weakref.WeakSet()
 
 
@@ -223,7 +231,7 @@ class Cluster:
             command += ["--swift", os.fspath(swift)]
         for address in backends:
             command += ["--backend", address]
-        environment = dask_settings.inherited(os.environ | import_path())
+        environment = _with_dask_settings(os.environ | import_path())
         try:
             with self.log.open("wb") as log:
                 # The child inherits the lock with the file, so the lock is released when the child ends.
