@@ -16,15 +16,18 @@ from typing import Any, NamedTuple
 
 import cloudpickle
 
+from .. import _current
 from .._base.folder import FolderWatch
 from .._code.shipment import Shipment
 from .._code.stale import StaleWatch
 from .._engine.engine import Engine
+from .._graph import asks_for_native_workers
 from .._graph import run as _run  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
 from .._link.outage import Timeout
 from .._link.output import Forwarder, is_watched
 from .._map import feed as _feed  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
 from .._outcomes import surveyors
+from .._owner import engine_of
 from .._submitter import Submitter, makes_cached_calls
 from .._ties.values import Tie
 from .._transport.addresses import check_address, needs_keys, search_at
@@ -221,7 +224,18 @@ def _cached_calls(submitter: Submitter) -> Any:
 
 
 surveyors.append(_survey)
+
+
+def _has_native_workers(engine: Engine) -> bool:
+    from .._services import handle, nodes, steps
+
+    is_of_task = any(one.is_open and engine_of(one) is engine for one in _current.task_clients)
+    listing = steps.run(nodes.listing_by(handle.calls_in(engine, nodes.SERVICE, is_of_task=is_of_task)))
+    return any(one.backend == "native" and one.python and one.slots for one in listing.nodes)
+
+
 makes_cached_calls.append(_cached_calls)
+asks_for_native_workers.append(_has_native_workers)
 
 
 def _send_main_by_value() -> None:

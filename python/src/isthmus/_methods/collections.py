@@ -9,8 +9,6 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from isthmus_bridge import arrays
 
-from .. import _current
-from .._graph import asks_for_native_workers
 from .._owner import AnyView, client_and_options, engine_of, session_of
 
 if TYPE_CHECKING:
@@ -19,7 +17,6 @@ if TYPE_CHECKING:
 
     from typing_extensions import Unpack
 
-    from .._engine.engine import Engine
     from ..options import Options
 
 T = TypeVar("T")
@@ -33,16 +30,7 @@ def _netcdf_reducers() -> dict[Any, Callable[[Any], Any]]:
     return reducers()
 
 
-def _has_native_workers(engine: Engine) -> bool:
-    from .._services import handle, nodes, steps
-
-    is_of_task = any(one.is_open and engine_of(one) is engine for one in _current.task_clients)
-    listing = steps.run(nodes.listing_by(handle.calls_in(engine, nodes.SERVICE, is_of_task=is_of_task)))
-    return any(one.backend == "native" and one.python and one.slots for one in listing.nodes)
-
-
 arrays.more_reducers.append(_netcdf_reducers)
-asks_for_native_workers.append(_has_native_workers)
 
 
 def as_dask_default(self: AnyView) -> AbstractContextManager[None]:
