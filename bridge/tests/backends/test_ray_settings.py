@@ -104,7 +104,8 @@ def test_no_unused_process_delays_the_start(client: TaskView, engine: Engine) ->
     (head,) = children_of(engine.processes["head"].pid)
     commands = "\n".join(Path(f"/proc/{pid}/cmdline").read_text() for pid in children_of(head))
     assert "gcs_server" in commands
-    assert "monitor.py" not in commands
+    # That is the autoscaler. Drivers need log_monitor.py for the output of their tasks.
+    assert "/monitor.py" not in commands
 
 
 @pytest.mark.engines("ray")
