@@ -45,6 +45,8 @@ class Relay(Proxy):
 
     def __init__(self, port):
         self.chunks = []
+        #: The heads of the transfers whose chunks go to the client.
+        self.fetched = set()
         self.alter = lambda chunks: chunks[-1:]
         super().__init__(port, at=(DETOUR, port))
 
@@ -55,12 +57,15 @@ class Relay(Proxy):
                 size = stream.read(8 if stream.read(1)[0] & zmtp.LONG else 1)
                 return stream.read(int.from_bytes(size, "big"))
 
+            is_to_client = sink.getsockname()[0] == DETOUR
             greeting, ready = stream.read(zmtp.GREETING_BYTES), frame()
             sink.sendall(greeting + zmtp.head(zmtp.COMMAND, len(ready)) + ready)
             while True:
                 messages = [[frame(), frame()]]
                 if len(messages[0][1]) > CHUNK:
                     self.chunks += messages
+                    if is_to_client:
+                        self.fetched.add(messages[0][0])
                     messages = self.alter(self.chunks)
                 for head, box in messages:
                     sink.sendall(zmtp.head(zmtp.MORE, len(head)) + head + zmtp.head(0, len(box)) + box)
@@ -196,16 +201,14 @@ def test_an_interrupt_loses_nothing_and_uses_no_ticket_twice(client, relay, monk
 
 @pytest.mark.parametrize("is_changed", [False, True], ids=["genuine", "changed"])
 def test_a_swift_client_takes_the_same_port(detour, port, cluster, is_changed):
-    def tickets():
-        return len({head for head, _ in relay.chunks})
-
     with contextlib.closing(Relay(port)) as relay:
-        # Its third value is the one that it fetches.
-        relay.alter = lambda chunks: [flipped(chunks[-1])] if is_changed and tickets() == 3 else chunks[-1:]
+        relay.alter = lambda chunks: [flipped(chunks[-1])] if is_changed and relay.fetched else chunks[-1:]
         command = [RELEASE / "TestFunctions", "flow", *detour, str(2 * SIZE * MEBIBYTE)]
         output = subprocess.check_output(command, stdin=subprocess.DEVNULL, text=True, timeout=120)
     assert output.replace("small", "").split() == ["argument", "put", "value"]
-    assert tickets() == 3
+    assert len(relay.fetched) == 1
+    # The first of its two uploads goes on in the session while the port is probed, and may end there.
+    assert len({head for head, _ in relay.chunks} - relay.fetched) in {1, 2}
     assert ("was changed" in cluster.log("scheduler")) == is_changed
 
 
