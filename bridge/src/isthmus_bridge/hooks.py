@@ -59,7 +59,7 @@ _pinned: ContextVar[dict[str, str] | None] = ContextVar("isthmus_headers", defau
 def add(hook: Hook) -> None:
     """Add a hook for all clients and tasks of this process. The first is the outermost.
 
-    It replaces one whose class has the same name, so an initializer may add it for each client.
+    It replaces any hook whose class has the same name, so an initializer may add it for each client.
     """
     if isinstance(hook, type) or not all(callable(getattr(hook, one, None)) for one in ("inject", "around")):
         raise TypeError(f"a hook is an instance with the methods inject and around, not {hook!r}")

@@ -25,20 +25,25 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Batch:
-    """The tasks that the scheduler keeps under one name. The numbers are sums over all its sessions."""
+    """A named group of detached tasks, as listed by `Client.batches`. Counts cover all its sessions."""
 
+    #: The name to pass to `Client.attach`.
     name: str
-    #: Who opened its first session, where, and when.
+    #: The user who opened the first session.
     user: str
+    #: The machine from which the first session was opened.
     host: str
+    #: When the first session was opened.
     opened: datetime
     #: The number of clients that have had this name.
     sessions: int
-    #: Whether one of them is connected now.
+    #: Whether a client with this name is connected now.
     connected: bool
-    #: The numbers of tasks that have not ended, that have, and whose results nobody has fetched.
+    #: The number of tasks that have not ended.
     unfinished: int
+    #: The number of tasks that have ended.
     finished: int
+    #: The number of results that nobody has fetched.
     unfetched: int
     #: The size of the kept outcomes.
     bytes: int

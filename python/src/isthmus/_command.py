@@ -17,7 +17,7 @@ __all__ = ["Command", "CommandFailed", "CommandResult", "command"]
 
 @dataclass(frozen=True, repr=False)
 class Command(SwiftFunction):
-    """A program with its first arguments, as `command` makes it. `name` is that of the program."""
+    """A program with its first arguments, created by `command`. `name` is the name of the program."""
 
     #: Each call is a process anyway, so `map` gains nothing from chunks.
     never_chunked: ClassVar[bool] = True
@@ -46,14 +46,14 @@ def command(
     """Refer to a program. Pass the result to `submit` or `map` in place of a callable.
 
     The program runs on a worker, without a shell, and the value of its task is a `CommandResult`. The
-    arguments of a call are appended to `args`, and its keywords replace those given here; `env` adds.
+    arguments of a call are appended to `args`, and its keywords replace those given here; `env` is merged.
 
     Args:
         program: a path, or a name that is looked up in `PATH` on the worker.
         args: strings, bytes, paths, numbers, futures, or lists of them.
         input: the standard input: bytes, a str, a `CommandResult`, or a future of one. Default: empty.
         env: changes to the environment of the worker; None removes a variable.
-        cwd: the folder in which the program runs. Default: that of the worker.
+        cwd: the folder in which the program runs. Default: the worker's current directory.
         check: whether a status other than 0 raises `CommandFailed`.
         text: whether the output is decoded from UTF-8.
     """

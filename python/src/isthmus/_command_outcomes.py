@@ -10,7 +10,7 @@ _KEYS: Final = frozenset({"returncode", "stdout", "stderr"})
 
 
 class CommandResult(dict[str, Any]):
-    """The value of a command. It is a dict with these three keys, because that is what other tasks get."""
+    """The result of a command. Other tasks receive it as a dict, so it is also a dict with these keys."""
 
     __slots__ = ()
 
@@ -31,7 +31,7 @@ class CommandResult(dict[str, Any]):
 
 
 class CommandFailed(RemoteError):
-    """A command has ended with a status other than 0. With `check=False`, that is a result instead."""
+    """A command exited with a status other than 0. With `check=False`, it returns a result instead."""
 
     # Only the message reaches dependent tasks: "exit status 3 from NAME", then lines of standard error.
 

@@ -24,14 +24,15 @@ _starting: Final = threading.Lock()
 
 
 def get_client() -> Client:
-    """The current client: that of the innermost `with Client()` around this code, or of the running task.
+    """Return the current client.
 
-    In a thread that was started inside a `with`, it is the client that was entered last. In a task without a
-    `with` of its own, it is a client of the cluster that runs the task. While a task waits for tasks that it
-    submitted, other tasks use its slot, so tasks can wait for tasks to any depth.
+    - Inside `with Client()`, this is the client of the innermost block. In a thread that was started inside
+      such a block, it is the client that was entered last.
+    - In a task without such a block, it is a client of the cluster that runs the task. While a task waits for
+      tasks that it submitted, other tasks use its slot, so tasks can be nested to any depth.
+    - Anywhere else, as in a notebook, it is the only open client. Detached clients do not count.
 
-    Anywhere else, as in a notebook, it is the only open client; detached clients do not count. Raises
-    `ClusterError` if there is none or more than one, and when the task's cluster cannot be joined.
+    Raises `ClusterError` if no client or more than one is open, or if the task's cluster cannot be joined.
     """
     client: Client = _current.current()
     return client
@@ -55,11 +56,14 @@ def choose_client(client: AnyClient | None, default: Literal["current", "embedde
 @overload
 def choose_client(client: AnyClient | None, default: Literal["open"]) -> AnyClient | None: ...
 def choose_client(client: AnyClient | None, default: str = "current") -> AnyClient | None:
-    """For the parameter `client=` of a library: that client or view. Raises `TypeError` for anything else.
+    """Resolve the `client=` parameter of a library that builds on Isthmus.
 
-    None means the current client. If there is none, `default` decides: "current" raises `ClusterError`, and
-    "embedded" starts one cluster for the rest of the program. "open" returns None unless the program itself
-    has opened a client, also in a task.
+    Args:
+        client: a client or a view, which is returned, or None for the current client. Anything else raises
+            `TypeError`.
+        default: what happens if there is no current client. "current" raises `ClusterError`, and "embedded"
+            starts one cluster for the rest of the program. "open" returns None unless the program itself has
+            opened a client, even inside a task.
     """
     if default not in ("current", "embedded", "open"):
         raise ValueError(f'default is "current", "embedded" or "open", not {default!r}')

@@ -15,17 +15,19 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class StoreMemory:
-    """The state of one store of large values: that of a worker, or the scheduler's own."""
+    """The state of a worker's or the scheduler's store of large values, from `Client.memory`."""
 
     #: The name of the worker or the scheduler.
     name: str
     #: The worker's session as sixteen hexadecimal digits, as in `Outcome.worker`; zeros for the scheduler.
     session: str
-    #: The bytes of values in memory, and their limit.
+    #: The size of the values in memory.
     memory_bytes: int
+    #: The limit of `memory_bytes`.
     memory_max: int
-    #: The bytes of values on disk, and their limit.
+    #: The size of the values on disk.
     spilled_bytes: int
+    #: The limit of `spilled_bytes`.
     spill_max: int
     #: The number of values.
     objects: int
@@ -33,12 +35,13 @@ class StoreMemory:
     waiting: int
     #: The number of transfers in progress.
     transfers: int
-    #: The bytes that it has received from other stores, and sent to them.
+    #: The bytes received from other stores.
     received_bytes: int
+    #: The bytes sent to other stores.
     sent_bytes: int
-    #: The bytes that it has received through the scheduler, because no direct connection could be made.
+    #: The bytes received through the scheduler, because no direct connection could be made.
     relayed_bytes: int
-    #: Why it takes no more values; empty if it does.
+    #: Why the store accepts no more values; empty while it accepts them.
     trouble: str
 
     def __repr__(self) -> str:

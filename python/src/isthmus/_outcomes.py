@@ -29,9 +29,9 @@ class Outcome:
     `status` is "value", "exception", "cancelled", "lost", "timed out" or "refused". `reason` gives the cause
     if the status does not. `waited` is the time from acceptance to the start of the attempt, and `ran` is the
     run time of the attempt, both in seconds. `worker` is the session of the worker as sixteen hexadecimal
-    digits. `detail` is "cached" if the option `cache` has found the result.
+    digits. `attempt` numbers the attempt. `detail` is "cached" if the option `cache` found the result.
 
-    `backend` is the name of the engine that ran the task: "native" for the cluster's own workers, "" if it
+    `backend` is the name of the backend that ran the task: "native" for the cluster's own workers, "" if it
     never started. `choice` says why it ran there, and None if it never started:
 
     - "only option": no other backend could run it;
@@ -45,7 +45,7 @@ class Outcome:
     `estimate` is the time in seconds that the task was expected to take there, None if it was not known.
 
     `cpu` is the cpu time of the attempt in seconds, to about a millisecond: that of all threads, and of child
-    processes that it waited for. It is None if it is not known, as after a crash or on another engine.
+    processes that it waited for. It is None if it is not known, as after a crash or on an engine.
     """
 
     status: str
@@ -69,7 +69,7 @@ def choices(why: str) -> frozenset[int]:
 
 @dataclass(frozen=True)
 class Output:
-    """The output of a task. If it was too long, its beginning is missing."""
+    """What a task wrote to `stdout`, `stderr` and its `log`. Output that is too long loses its beginning."""
 
     stdout: str = ""
     stderr: str = ""

@@ -235,7 +235,8 @@ def task(function: Callable[..., Any] | None = None, /, **options: Any) -> Any:
     The options are those of `Client.options`. Options set with `client.options` have precedence. The function
     can still be called directly. `submit` and `map` of a client accept it. Its own methods `submit`, `map`
     and `delayed` use the current client.
-    Example:
+
+    Examples:
         >>> @task(retries=2)
         ... def double(value):
         ...     return 2 * value

@@ -46,7 +46,7 @@ T = TypeVar("T")
 
 
 class TaskView(View):
-    """A client with a set of options, created by `Client.options`. Creating one is cheap."""
+    """A client with a set of task options, created by `Client.options`. Creating a view is cheap."""
 
     def __init__(self, client: Client, options: TaskOptions) -> None:
         # It would fail on the engine, and end the session there.
@@ -56,7 +56,7 @@ class TaskView(View):
                 f"{options.backend!r}, install the code on the engine and use a client without them"
             )
         super().__init__(client._connection, options)
-        #: The client whose `options` has made this view.
+        #: The client that this view belongs to.
         self.client: Client = client
 
     def options(self, **changes: Unpack[Options]) -> TaskView:
@@ -65,54 +65,51 @@ class TaskView(View):
 
 
 class Client(View, Executor):  # type: ignore[misc]
-    """Runs Python callables and registered Swift functions on a cluster.
+    """A `concurrent.futures.Executor` that runs Python callables and Swift functions on a cluster.
 
-    Without an address, it starts a cluster on this machine, which ends together with the client. With an
-    address, it can be used in a forked child process, where it opens a session of its own on first use.
+    Without an address, the client starts an embedded cluster on this machine, which ends with the client. A
+    client with an address also works in a forked child process, where it opens a new session on first use.
 
     Args:
         address: `ipc:///path/scheduler.ipc` or `tcp://host:port` of a running scheduler. For a cluster with
             standbys, a list of all addresses, or a string with commas between them.
-        slots: number of tasks that the embedded cluster runs at once. Default: the cores of this process, or
-            the cpu quota of its container if that is less. With 0, it has no worker of its own.
+        slots: how many tasks the embedded cluster runs at once; with 0, it starts no worker. Default: the
+            CPUs that this process may use, by its affinity and its smallest cgroup quota, rounded up.
         max_workers: the same as `slots`, under the name used by the standard library.
-        autoscale: the least and the most local workers, as `(0, 8)`; they come and go with the tasks. `slots`
-            is then for each of them, and 1 by default.
-        on: a cluster that hosts these workers, 0 to 8 by default: "ray://head:10001" or "dask://head:8786".
+        autoscale: the minimum and maximum number of workers of the embedded cluster, such as `(0, 8)`.
+            Workers start and stop with the load. `slots` then applies to each worker, and defaults to 1.
+        on: an engine that runs those workers, 0 to 8 by default: "ray://head:10001" or "dask://head:8786".
         keys: for TCP, the file `client.key` created by `isthmus keys`. A task of that cluster needs none.
         python: the interpreter for tasks of the embedded cluster. Default: the one that runs this program.
         swift: an executable whose registered functions the embedded cluster runs.
-        backends: other engines that the embedded cluster uses, for example `["dask", "ray://host:10001"]`.
-            The cluster chooses one for each task; `options(backend="dask")` selects one.
+        backends: the engines that the embedded cluster uses, for example `["dask", "ray://host:10001"]`. The
+            cluster chooses a backend for each task, unless `options(backend="dask")` selects one.
         dashboard: whether the embedded cluster serves a dashboard, at `dashboard_url`.
-        initializer: called once in each executor of its language before its first task of this client: a
-            Python callable, or `swift("name")`. If it raises an exception, all tasks of this client fail with
-            `InitializerFailed`.
+        initializer: a callable or `swift("name")` that each executor of that language calls once, before its
+            first task of this client. If it fails on all workers, the tasks fail with `InitializerFailed`.
         initargs: the arguments of the initializer.
-        py_modules: modules and packages, or their paths, that are sent to the workers for its tasks.
-        working_dir: a folder that is sent likewise. Tasks run in the copy, and can import from it.
-        packages: requirements, or files of them, that workers install with uv for its Python tasks.
-        project: a `pyproject.toml` whose dependencies are installed likewise, as its `uv.lock` says.
+        py_modules: modules and packages, or their paths, to send to the workers for this client's tasks.
+        working_dir: a folder to send to the workers. Tasks run in the copy, and can import from it.
+        packages: requirements or requirements files that workers install with uv for this client's tasks.
+        project: a `pyproject.toml` whose dependencies the workers install, at the versions in its `uv.lock`.
         env: environment variables for this client's Python tasks.
         max_tasks_per_child: after this many tasks of this client, a Python executor is replaced.
-        name: name of this client in listings. If its session is durable, the scheduler keeps its tasks and
-            results as a batch with this name, also after the client has ended; see `attach`.
-        durability: what its tasks must survive: "none", "journal" (a restart of the scheduler) or "redis"
-            (the loss of its machine). Default: what the scheduler offers. Unless it is "none", futures go on
-            waiting while the scheduler is restarted or replaced.
-        forward_output: print the output of each task in this process when the task ends, each line prefixed
-            with the task's name. Output that arrives faster than the terminal shows it is omitted here;
-            `future.output` has all of it. Default: for an embedded cluster on a terminal or in a notebook.
-        reconnect_timeout: seconds without a connection to the scheduler after which unfinished tasks end with
-            `SessionLost`, which says what is known about each task. Until then, the client tries to reconnect
-            and logs one warning (logger `isthmus`). After a successful reconnect, all tasks continue. None
-            means no limit. Default: 60, and 180 for a durable session or a scheduler on another machine.
-        lease: seconds for which the scheduler keeps this client's tasks while the client is silent (a stopped
-            process, a sleeping laptop) or disconnected. Default: the scheduler's setting, 60. On the
-            scheduler's own machine, the time starts when the connection ends, so a stopped client loses
-            nothing.
-        renew_session: go on when the session is lost, as in a restart of a cluster without state. What is
-            pending ends with `SessionLost`, and later calls work.
+        name: the name of this client in listings. If the session is durable, the scheduler keeps its tasks
+            and results as a batch with this name, even after the client has ended; see `attach`.
+        durability: the least that tasks must survive: "none", "journal" (a scheduler restart) or "redis" (the
+            loss of the scheduler's machine). Default: what the scheduler offers. Except with "none", futures
+            keep waiting while the scheduler is restarted or replaced.
+        forward_output: print each task's output here when the task ends, prefixed with its name; a driver's
+            output appears as it runs. Lines that come too fast for the terminal are only in `future.output`.
+            Default: on for an embedded cluster if standard output is a terminal or a notebook.
+        reconnect_timeout: how many seconds the client tries to reconnect before unfinished tasks fail with
+            `SessionLost`. None means no limit. Default: 60, or 180 for a durable session; for a scheduler on
+            another machine, at least its `--outage-max`.
+        lease: how many seconds the scheduler keeps the tasks of a silent or disconnected client, such as a
+            sleeping laptop. Default: the scheduler's `--client-lease`, 60. On the scheduler's own machine,
+            the time starts only when the connection closes, so a suspended process loses nothing.
+        renew_session: with an address, open a new session if the old one is lost, as when a scheduler without
+            `--state` restarts. Unfinished tasks fail with `SessionLost`, and later calls work.
 
     Raises:
         ClusterError: no cluster could be started or reached, or the scheduler refused this client.
@@ -184,9 +181,9 @@ class Client(View, Executor):  # type: ignore[misc]
         self.address: str = connection.settings.address
         #: The control socket of an embedded cluster, for `isthmus status --control`; otherwise empty.
         self.control: str = cluster.control if cluster is not None else ""
-        #: The URL of the page of `dashboard=True`, with its token; otherwise empty.
+        #: With `dashboard=True`, the URL of the dashboard, including its token; otherwise empty.
         self.dashboard_url: str = cluster.dashboard_url if cluster is not None else ""
-        #: Its name in listings, and that of its batch.
+        #: The name of this client in listings, which is also the name of its batch.
         self.name: str = connection.settings.name
 
     #: Dask reads this attribute of a client that is passed as `scheduler=client`.
@@ -194,42 +191,44 @@ class Client(View, Executor):  # type: ignore[misc]
 
     @property
     def client(self) -> Client:
-        """Itself, so that a library can treat it like a view."""
+        """The client itself, so that a library can treat a client like a `TaskView`."""
         return self
 
     def options(self, **options: Unpack[Options]) -> TaskView:
-        """A view of this client whose tasks have these options. An unknown option raises `TypeError`.
+        """Return a view of this client whose tasks have these options. An unknown option raises `TypeError`.
 
-        timeout: seconds that a call may run before it is stopped and ends with `TaskTimeout`.
-        deadline: seconds from `submit` to the end of the task; after that it ends with `DeadlineExceeded`.
-        grace: seconds between the exception inside a task that is stopped and the kill of its executor.
-        retries: number of further attempts after an exception of the function.
-        retry_on: the exceptions that cause further attempts: a class, its name, or a tuple of these.
-            Subclasses are included. Default: every exception.
-        backoff: seconds before the first retry. The delay doubles for each further one and is partly random.
-        backoff_max: the longest such delay.
-        idempotent: False if the task must never be started a second time, whatever happens.
-        replicas: from 1 to 8: how many stores hold a copy of a value of more than 1 MiB before its task ends.
-        name: shown in listings.
-        result: the codec of the value: "pickle", "neutral" or "raw" (bytes).
-        priority: from -10 to 10; tasks with a larger number run earlier. Default: 0.
-        mode: "process"; "thread"; "asyncio" if the function must be a coroutine function.
-        concurrency: with "thread" or "asyncio": how many of these tasks share an executor and its slot.
-        resources: what the task needs: {"cpu": 0.5, "gpu": 1, "memory": "2GiB", "licence": 1}.
-        affinity: labels that the worker must have, for example {"zone": "a"}.
-        anti_affinity: labels that the worker must not have.
-        spread: prefer workers that run few tasks of this function.
-        backend: the engine that runs the task: "dask", "ray", "celery" or another one that has joined, or
-            "native" for the cluster's own workers. Default: the cluster chooses.
-        kind: what kind of work the function does: "cpu", "io", "dataframe", "ml", "background", "latency" or
-            "gpu". It helps the cluster to choose a backend until the function has been measured.
-        fallback: False if the task must not run elsewhere when its `backend` is unavailable.
-        backend_options: options of the engine that `backend` names: {"runtime_env": {...}} for Ray,
-            {"queue": "slow"} for Celery. Such a task never runs elsewhere.
-        drives: "ray", "dask" or "celery": the task's own calls of that library reach the cluster's engine.
-        cache: an equal call returns the stored result. True: from the cluster's cache; a path: a directory.
-        cache_ttl: with `cache`, a result that is older than so many seconds is computed again.
-        cache_refresh: with `cache`, compute the result again, and replace the stored one.
+        Args:
+            timeout: seconds that one attempt may run before it is stopped and fails with `TaskTimeout`.
+            deadline: seconds from `submit`, including waiting and retries, until `DeadlineExceeded`.
+            grace: seconds that a stopped task has to clean up before its executor is killed. Default: 1.
+            retries: how often to retry if the function raises or the task cannot be loaded. Default: 0.
+            retry_on: the exceptions that cause a retry: a class, its name, or a tuple of these. Subclasses
+                are included. Default: every exception.
+            backoff: seconds before the first retry. The delay doubles for each further retry, with jitter.
+            backoff_max: the longest delay between retries, in seconds. Default: 30.
+            idempotent: False if the task must never start a second time. It may then fail with `TaskLost`.
+            replicas: how many stores, from 1 to 8, hold a result of more than 1 MiB before its task ends.
+            name: the name of the task in listings. Default: the name of the function.
+            result: how the result is serialized: "pickle", "neutral" (readable by Swift) or "raw" (bytes).
+            priority: from -10 to 10; tasks with a larger number run earlier. Default: 0.
+            mode: "process" (one task per executor at a time), "thread", or "asyncio" for coroutine functions.
+            concurrency: how many "thread" or "asyncio" tasks share one slot, up to 65,536. Default: 1.
+            resources: what the task needs, such as `{"cpu": 0.5, "gpu": 1, "memory": "2GiB", "licence": 1}`.
+            affinity: labels that the worker must have, for example `{"zone": "a"}`.
+            anti_affinity: labels that the worker must not have.
+            spread: prefer workers that run few tasks of this function.
+            backend: where the task runs: "dask", "ray", "celery", another backend that has joined, or
+                "native" for the cluster's own workers. Default: the cluster chooses.
+            kind: the kind of work: "cpu", "io", "dataframe", "ml", "background", "latency" or "gpu". It helps
+                the cluster to choose a backend until the function has been measured.
+            fallback: False refuses the task if its `backend` is unavailable. By default, it runs elsewhere.
+            backend_options: options for the engine that `backend` names: `{"runtime_env": {...}}` for Ray,
+                `{"queue": "slow"}` for Celery. Such a task never runs elsewhere.
+            drives: "ray", "dask" or "celery". The task is a driver: its own calls reach that engine.
+            cache: reuse the stored result of an equal call. True uses the cluster's cache, a path uses that
+                directory on the worker's machine, and a URL uses that store.
+            cache_ttl: with `cache`, the age in seconds after which a result is computed again.
+            cache_refresh: with `cache`, compute the result again, and replace the stored one.
         """
         return TaskView(self, self._changed(options))
 
@@ -243,7 +242,7 @@ class Client(View, Executor):  # type: ignore[misc]
         return gather(futures, timeout)
 
     def restart_executors(self) -> None:
-        """Run the Python tasks submitted from now on in new processes, so that edited modules count.
+        """Run the Python tasks submitted from now on in new processes, which import edited modules again.
 
         `py_modules` and `working_dir` are read again. This does not wait: an executor is replaced when the
         next task of this client reaches it. Running tasks and actors go on with the code that they have,
@@ -276,7 +275,7 @@ class Client(View, Executor):  # type: ignore[misc]
     def memory(self) -> list[_memory.StoreMemory]:
         """The state of the stores that keep large values: one for each worker, and the scheduler's own.
 
-        Waits for the scheduler's answer. Raises `RuntimeError` after `shutdown`, and the reason if the
+        Waits for the scheduler's answer. Raises `RuntimeError` after `shutdown`, and `ClusterError` if the
         session is lost.
         """
         return _memory.ask(self._connection.session())
@@ -289,21 +288,21 @@ class Client(View, Executor):  # type: ignore[misc]
     def flush(self, timeout: Duration | None = None) -> None:
         """Wait until the scheduler has accepted all tasks that were submitted so far.
 
-        If the session is durable, they are in its store then. A task that was refused has the error in its
-        future; a detached client also raises `TaskRefused` here. A `map` submits its calls bit by bit. Raises
-        `TimeoutError` after `timeout` seconds, and the reason if the session is lost.
+        In a durable session, the tasks are then stored. A refused task has the error in its future; a
+        detached client also raises `TaskRefused` here. Note that `map` submits its calls gradually. Raises
+        `TimeoutError` after `timeout` seconds, and `ClusterError` if the session is lost.
         """
         _questions.flush(self._connection.session(), in_seconds(timeout))
 
     def detached(self, name: str | None = None, *, discard_results: bool = False) -> Client:
-        """A new client of the same cluster, whose tasks outlive it. `attach(name)` finds them later.
+        """Return a new client whose tasks outlive it, as a batch that `attach(name)` finds later.
 
-        It has this client's settings, code and initializer. Without a name, one is generated; see `name`.
-        Its `shutdown`, the end of its `with` block and the end of the program only wait until its tasks are
-        accepted. Ctrl-C does not cancel them.
+        The new client has this client's cluster, settings, code and initializer. If you give no name, read
+        the generated one from its `name`. Its `shutdown`, the end of its `with` block and the end of the
+        program only wait until its tasks are accepted. Ctrl-C does not cancel them.
 
-        With `discard_results`, the scheduler drops each outcome, also a failure, as soon as the new client
-        has dropped its future or has left. The batch then only has the tasks that have not ended.
+        With `discard_results`, the scheduler drops each result or failure as soon as the new client has
+        dropped the future or has left. The batch then contains only unfinished tasks.
         """
         name = f"batch-{os.urandom(4).hex()}" if name is None else name
         _batches.check_name(name)
@@ -315,10 +314,10 @@ class Client(View, Executor):  # type: ignore[misc]
         return client
 
     def attach(self, name: str) -> list[Future[Any]]:
-        """A future for each task that the batch keeps, in the order of their submission.
+        """Return a future for each task of the named batch, in the order of submission.
 
-        They can be arguments of other tasks. `cancel` reaches the task in the batch, but Ctrl-C does not.
-        Raises `UnknownBatch`.
+        The futures can be arguments of other tasks. Their `cancel` cancels the task, but Ctrl-C does not.
+        Raises `UnknownBatch` if there is no such batch.
         """
         return _batches.attach(self._connection.session(), name)
 
@@ -327,7 +326,7 @@ class Client(View, Executor):  # type: ignore[misc]
         return _batches.listed(self._connection.session())
 
     def forget(self, name: str) -> None:
-        """Drop a batch with its results and its unfinished tasks.
+        """Delete a batch with its results and its unfinished tasks.
 
         Raises `UnknownBatch`, and `ClusterError` while a client with this name is connected.
         """

@@ -41,7 +41,7 @@ class SessionLost(SessionRefused, BrokenProcessPool):
       `--state`, or did not hear from this client for longer than the lease.
 
     As the exception of a future, the message says what is known about the task. `may_have_run` is False if
-    the task was certainly not started. This client can no longer be used; create a new `Client`.
+    the task was certainly not started. Create a new `Client`, unless this one has `renew_session=True`.
     """
 
     def __init__(
@@ -60,15 +60,15 @@ class UnknownBatch(IsthmusError, LookupError):
 
 
 class UnknownJob(IsthmusError, LookupError):
-    """There is no job with this id, or it has ended longer ago than its `keep`."""
+    """There is no job with this id, or the job ended more than `keep` seconds ago."""
 
 
 class ForkedClientError(ClusterError):
-    """A forked child process has used a future or an embedded cluster of its parent."""
+    """A forked child process used an unfinished future or an embedded cluster of its parent."""
 
 
 class ServiceError(ClusterError):
-    """A queue, a topic, a lock or another service has refused a request.
+    """A queue, topic, lock or other service refused a request, or the scheduler is too old to offer it.
 
     `code` is the protocol's name for the reason: "invalid", "tooLarge", "full", "limit", "lost", ...
     """
@@ -79,14 +79,14 @@ class ServiceError(ClusterError):
 
 
 class QueueFull(ServiceError):
-    """The queue is at its bound, and `put` was asked not to wait. Nothing of this request was put."""
+    """The queue is full, and `put` had `when_full="fail"`. Nothing of this request was added."""
 
     def __init__(self, message: str, code: str = "full") -> None:
         super().__init__(message, code)
 
 
 class MessageTooLarge(ServiceError):
-    """A message exceeds the limit for all messages, or is larger than its queue may ever be."""
+    """A message exceeds 8 MiB or its queue's `max_bytes`, or an entry is too large for its cache."""
 
     def __init__(self, message: str, code: str = "tooLarge") -> None:
         super().__init__(message, code)
@@ -100,7 +100,10 @@ class NotHeld(ServiceError):
 
 
 class CacheUnavailable(ServiceError):
-    """A cache gave no answer within its timeout, or lost a key during a change. A write may have happened."""
+    """A cache did not answer within its `timeout`, or lost a key during an update.
+
+    A write may still take effect.
+    """
 
     def __init__(self, message: str, code: str = "unavailable") -> None:
         super().__init__(message, code)
@@ -118,7 +121,10 @@ class LimitExceeded(IsthmusError, ValueError):
 
 
 class RemoteError(IsthmusError):
-    """Replaces a task's exception that cannot be rebuilt here. Has its class name, message and traceback."""
+    """The error of a Swift function, or a task's exception that cannot be rebuilt in this process.
+
+    `class_name`, `message` and `traceback` describe the original error.
+    """
 
     def __init__(self, class_name: str, message: str, traceback: str = "") -> None:
         super().__init__(class_name, message, traceback)
@@ -131,7 +137,7 @@ class RemoteError(IsthmusError):
 
 
 class NotSerializable(IsthmusError, TypeError, PicklingError):
-    """An argument or the result of a task could not be pickled, or has no neutral form.
+    """An argument or the result of a task cannot be pickled, or has no form that Swift can read.
 
     The message names the argument, or the variable that the function uses. The cause is a `PicklingError`,
     either from the pickler or with the original exception as its own cause.
@@ -178,7 +184,10 @@ class UnknownActor(IsthmusError, LookupError):
 
 
 class TaskRefused(IsthmusError):
-    """The scheduler refused the task, because an option is unknown or no worker can run it."""
+    """The task has an option that the scheduler does not know, or no worker can ever run it.
+
+    `Client.gang` also raises it for a gang that is too large for the cluster.
+    """
 
 
 class TaskLost(BrokenProcessPool, IsthmusError):
@@ -190,7 +199,7 @@ class WorkerLost(TaskLost):
 
 
 class ExecutorCrashed(TaskLost):
-    """The process that ran the task died. The message contains the signal and the last output."""
+    """The task's process died or exceeded `--memory-max`. The message has the signal and the last output."""
 
 
 class ValueLost(TaskLost):
@@ -202,14 +211,14 @@ class ValueLost(TaskLost):
 
 
 class InitializerFailed(BrokenProcessPool, IsthmusError):
-    """The `initializer` raised an exception in an executor.
+    """The client's `initializer` raised an exception, or its code or packages could not be installed.
 
     All tasks of this client fail, including later ones.
     """
 
 
 class TaskTimeout(IsthmusError, *{FutureTimeoutError, TimeoutError}):  # type: ignore[misc]
-    """The task ran for longer than its option `timeout` and was stopped."""
+    """An attempt exceeded the option `timeout` and was stopped. An `IsthmusError` and a `TimeoutError`."""
 
 
 class DeadlineExceeded(TaskTimeout):

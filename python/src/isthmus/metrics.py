@@ -33,19 +33,19 @@ _known: Final[dict[tuple[object, ...], Any]] = {}
 
 
 def counter(name: str, labels: Mapping[str, object] | None = None) -> Counter:
-    """A total that only grows. By convention, its name ends in `_total`."""
+    """Return the counter with this name and these labels. By convention, its name ends in `_total`."""
     return _instrument(Counter, name, labels, None)
 
 
 def gauge(name: str, labels: Mapping[str, object] | None = None) -> Gauge:
-    """A number that rises and falls."""
+    """Return the gauge with this name and these labels."""
     return _instrument(Gauge, name, labels, None)
 
 
 def histogram(
     name: str, labels: Mapping[str, object] | None = None, *, buckets: Sequence[float] | None = None
 ) -> Histogram:
-    """A distribution. `buckets` are ascending upper bounds; by default from 0.001 to 50 billion."""
+    """Return a histogram. `buckets` are ascending upper bounds; by default from 0.001 to 50 billion."""
     return _instrument(Histogram, name, labels, buckets)
 
 

@@ -366,8 +366,8 @@ class SwiftFunction:
 def swift(name: str) -> SwiftFunction:
     """Refer to a registered Swift function. Pass the result to `submit` or `map` in place of a callable.
 
-    Arguments may be plain values, dataclasses, enums, times, arrays and frames; docs/reference/values.md has
-    every type.
+    Arguments may be plain values, dataclasses, enums, times, arrays and data frames. The manual lists
+    every type in `docs/reference/values.md`.
     """
     if not isinstance(name, str) or not name:
         raise TypeError(f"swift() takes the name of a registered function, not {name!r}")

@@ -151,7 +151,7 @@ def _typed(made: T, kind: type[T], hint: object, name: str) -> T:
 
 
 class MapBase:
-    """Has a method for each function, which takes an iterable for each parameter."""
+    """The base of a generated `map`, whose methods take an iterable for each parameter of a function."""
 
     def __init__(self, start: Callable[..., Iterator[Any]]) -> None:
         self._start_map = start
@@ -172,7 +172,7 @@ class MapBase:
 
 
 class FunctionsBase:
-    """Has a method for each function, stream and actor of a registry."""
+    """The base of a generated class with a method for each Swift function, stream and actor."""
 
     def __init__(self, client: Client | TaskView) -> None:
         self._caller = client
@@ -205,7 +205,7 @@ class FunctionsBase:
 
 
 class ActorBase:
-    """Has the methods of one kind of actor. Like its `handle`, it can be an argument of tasks."""
+    """The base of a generated actor class. Like its `handle`, an instance can be an argument of tasks."""
 
     def __init__(self, handle: Actor) -> None:
         self.handle = handle

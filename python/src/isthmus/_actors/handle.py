@@ -77,9 +77,11 @@ class ActorMethod:
 class Actor:
     """The handle of an actor, from `Client.actor`. `handle.name(*args)` calls a method and returns a future.
 
-    It can be passed to tasks and to other actors, also in Swift. Dropping it does not end the actor; the end
-    of a `with` block does. If the actor's class has a method `close`, `kill`, `method` or `options`, that one
-    is meant, and the handle's own is `Actor.close(handle)`.
+    A handle can be passed to tasks and other actors, including Swift ones. Dropping the handle does not end
+    the actor, but leaving its `with` block does: with `close`, or with `kill` after an interrupt.
+
+    If the actor's class defines `close`, `kill`, `method` or `options`, the handle calls the actor's method.
+    To call the handle's own method in that case, write `Actor.close(handle)`.
     """
 
     def __init__(self, target: Target) -> None:
@@ -93,7 +95,7 @@ class Actor:
         return self._target.id
 
     def method(self, name: str) -> ActorMethod:
-        """A method by its name, which only the actor checks. It may be private, or an attribute."""
+        """Look up a method by name, even a private one or an attribute. Only the actor checks the name."""
         if not isinstance(name, str):
             raise TypeError(f"the name of a method is a string, not {name!r}")
         return ActorMethod(self._target, name)
@@ -101,15 +103,15 @@ class Actor:
     def options(self, **options: Unpack[Options]) -> Actor:
         """A handle of the same actor whose calls have these options; see `Client.options`.
 
-        Those that say where and how a task runs raise `ValueError`. `idempotent=True` allows a call to be
-        repeated after a restart, and `retries` needs it.
+        Options that choose where and how a task runs, such as `resources` and `mode`, raise `ValueError`.
+        `idempotent=True` allows a call to be repeated after a restart, and is required for `retries`.
         """
         return Actor(self._target.with_options(options))
 
     def close(self) -> None:
         """Stop this client's streams of the actor, wait for its other calls, and then end the actor.
 
-        For the client that has made it, this raises `RemoteError` if its `__stop__` has failed.
+        In the client that created the actor, this raises `RemoteError` if the actor's `__stop__` failed.
         """
         self._target.close()
 

@@ -17,23 +17,29 @@ from .target import Target
 
 @dataclass(frozen=True)
 class ActorStatus:
-    """An actor at the time of `Client.actors`."""
+    """The state of an actor, as listed by `Client.actors`."""
 
-    #: A handle of it.
+    #: A handle of the actor.
     actor: Actor
-    #: None if it has none.
+    #: The name of the actor; None if it has no name.
     name: str | None
-    #: The name of its class.
+    #: The name of the actor's class.
     type: str
-    #: "waiting" until its constructor runs, also for a restart.
+    #: "waiting" until the constructor runs, also during a restart; then "running".
     state: Literal["waiting", "running"]
+    #: The worker that runs the actor, if any.
     worker: str | None
-    #: The restarts that it has had, and those that it may still have; None means no limit.
+    #: How often the actor has been restarted.
     restarts: int
+    #: How many more restarts are allowed; None means no limit.
     restarts_left: int | None
+    #: How many calls may run at once.
     concurrency: int
+    #: The number of calls that have not started.
     waiting_calls: int
+    #: The number of calls that are running.
     running_calls: int
+    #: The number of calls that have ended.
     ended_calls: int
 
 

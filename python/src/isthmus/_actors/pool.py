@@ -23,7 +23,11 @@ if TYPE_CHECKING:
 
 
 class ActorPool:
-    """Equal actors, from `Client.actor_pool`. Each call goes to the one with the fewest unfinished calls."""
+    """A group of identical actors, from `Client.actor_pool`.
+
+    Each call goes to the actor with the fewest unfinished calls. Leaving the pool's `with` block closes the
+    actors, or kills them after an interrupt.
+    """
 
     def __init__(self, targets: Sequence[Target], concurrency: int) -> None:
         self._spreader = Spreader(targets, concurrency)
@@ -43,11 +47,12 @@ class ActorPool:
         timeout: Duration | None = None,
         buffersize: int | None = None,
     ) -> Iterator[Any]:
-        """Call the method with this name for each element, and return the results in order.
+        """Call the named method for each element, and return the results in order.
 
-        The iterables may be endless: calls are made while results are taken, a limited way ahead of them, and
-        at most `buffersize`. If a result is not available `timeout` seconds after the call of `map`, the
-        iterator raises `TimeoutError`. When it ends early, calls that have not started are cancelled.
+        The iterables may be endless: only a limited number of calls, at most `buffersize`, run ahead of the
+        results that you have read. If a result is not available `timeout` seconds after the call of `map`,
+        the iterator raises `TimeoutError`. If the iteration ends early, calls that have not started are
+        cancelled.
         """
         self._check(method)
         return self._spreader.map(method, iterables, timeout, buffersize)

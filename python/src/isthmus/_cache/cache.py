@@ -35,7 +35,7 @@ _computations: ContextVar[tuple[str, ...]] = ContextVar("isthmus_computations", 
 
 
 class Cache(Generic[T]):
-    """Values by key, which the workers keep for all clients and tasks; from `Client.cache`.
+    """A key-value store that the workers keep for all clients and tasks, from `Client.cache`.
 
     Keys are strings. An entry may expire, be evicted, or be lost with all its replicas; it is then a miss.
     `cache[key]`, `in`, `del` and `len` work as for a dict. A handle can be passed to a task, or captured by
@@ -46,11 +46,12 @@ class Cache(Generic[T]):
 
     def __init__(self, link: Link, codec: Codec) -> None:
         self._link, self._codec = link, codec
+        #: The name of the cache.
         self.name: str = link.name
 
     @property
     def consistency(self) -> Consistency:
-        """The level of the cache."""
+        """The consistency level: "strong", "sequential", "weak" or "eventual"."""
         return cast("Consistency", self._link.memory.consistency)
 
     # Reading.
@@ -90,7 +91,7 @@ class Cache(Generic[T]):
         return decode_value(reply.items[0][1]) if reply.items else MISSING, reply.number
 
     def get_many(self, keys: Iterable[str]) -> dict[str, T]:
-        """The values of those keys that exist. Each is read by itself, not all at one moment."""
+        """The values of the keys that exist. Each key is read separately, so this is not a snapshot."""
         return run(self._get_many(keys))
 
     async def get_many_async(self, keys: Iterable[str]) -> dict[str, T]:
@@ -127,7 +128,7 @@ class Cache(Generic[T]):
         await run_async(self._put_many({key: value}, ttl))
 
     def put_many(self, values: Mapping[str, T], ttl: Seconds | None = None) -> None:
-        """Write many values. Each is written by itself, not all at one moment."""
+        """Write many values. Each key is written separately, so this is not atomic."""
         run(self._put_many(values, ttl))
 
     async def put_many_async(self, values: Mapping[str, T], ttl: Seconds | None = None) -> None:
@@ -171,7 +172,7 @@ class Cache(Generic[T]):
         await run_async(self._write(units.CLEAR, []))
 
     def destroy(self) -> None:
-        """Remove the cache with its settings. A handle that is used afterwards makes it again."""
+        """Remove the cache with its settings. Using a handle afterwards creates the cache again."""
         self._link.drop()
 
     destroy_async = awaitable(destroy)
@@ -192,7 +193,7 @@ class Cache(Generic[T]):
     # Changing in one step.
 
     def increment(self, key: str, amount: int = 1, ttl: Seconds | None = None) -> int:
-        """Add to an integer in one step, and return the sum. A missing key is 0, and gets the `ttl`."""
+        """Atomically add to an integer and return the sum. A missing key starts at 0 and gets the `ttl`."""
         return run(self._increment(key, amount, ttl))
 
     async def increment_async(self, key: str, amount: int = 1, ttl: Seconds | None = None) -> int:
@@ -207,7 +208,7 @@ class Cache(Generic[T]):
         return (yield from self._write(units.INCREMENT, [(encode_key(key), b"")], amount, _ttl(ttl))).number
 
     def compare_and_set(self, key: str, expected: T | None, value: T, ttl: Seconds | None = None) -> bool:
-        """Write if `get` would return a value equal to `expected`, in one step. Returns whether it did."""
+        """Atomically write `value` if the result of `get` equals `expected`. Returns whether it did."""
         return run(self._compare_and_set(key, expected, value, ttl))
 
     async def compare_and_set_async(
@@ -230,7 +231,7 @@ class Cache(Generic[T]):
     def get_or_compute(self, key: str, compute: Callable[[], T], ttl: Seconds | None = None) -> T:
         """The value of a key. If it is missing, one caller in the cluster calls `compute`; the others wait.
 
-        If that caller fails or dies, the next one computes. A waiting task lends its slot.
+        If that caller fails or dies, the next one computes. While a task waits, others use its slot.
         """
         self._check_computation(compute, ttl)
         value: T = self.get(key, MISSING)

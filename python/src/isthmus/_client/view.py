@@ -99,13 +99,13 @@ class View(Calls):
 
             `fn` can be anything that pickle or cloudpickle supports, including lambdas and closures, or
             `swift(name)`. A future of this client among the arguments, at any depth, represents its value:
-            the task waits for this value, which does not pass through this process. So does a future of Dask
-            or an object reference of Ray. Like a task or canvas of Celery or a remote function of Ray in the
-            place of `fn`, it ties the call to its engine; see docs/guides/engine-objects.md.
+            the task waits for this value, which does not pass through this process. An argument may also be
+            a Dask future or a Ray object reference, and `fn` may be a Celery task or canvas, or a Ray remote
+            function. Each of these pins the call to its engine.
 
             Blocks while the scheduler accepts no more work; use `submit_async` in an event loop. If an
             argument cannot be pickled, the future gets the exception. Raises `LimitExceeded` if the arguments
-            exceed a limit, `RuntimeError` after `shutdown`, and the reason if the cluster has ended. If
+            exceed a limit, `RuntimeError` after `shutdown`, and `ClusterError` if the cluster has ended. If
             `submit` is interrupted, the task is cancelled, because the caller did not receive its future.
             """
             submitter, options = self._connection.submitter, self._option_set
@@ -199,21 +199,23 @@ class View(Calls):
         return AsyncResults(partial(start, fn, *iterables, **how))
 
     def put(self, value: T, /) -> Future[T]:
-        """Send a value to the cluster once. The future stands for it in the arguments of any number of calls.
+        """Send a value to the cluster once, and return a future to pass to any number of tasks.
 
-        The value is freed when the future and these calls are gone. It needs no slot, unless it contains
-        futures or the option `result` asks for another codec: then a task makes it. The option `replicas`
-        says how many copies of a large value are kept. Blocks and fails like `submit`.
+        The value is freed when the future is dropped and those tasks have ended. Storing it needs no slot,
+        unless it contains futures or the option `result` asks for another codec: then a task builds the
+        value. The option `replicas` sets how many copies of a large value are kept. Blocks and fails like
+        `submit`.
         """
         from .._requests.put import put
 
         return put(self._connection.session(), value, self._option_set)
 
     def put_argument(self, value: object, /) -> Any:
-        """Like `put`, for a function or an object that uses classes of a script or notebook.
+        """Like `put`, for a function or an object that uses classes defined in a script or notebook.
 
-        A value of `put` does not change a class that an executor knows. This one brings its classes, and the
-        globals of their methods, as they are now. The result is only good as an argument of Python tasks.
+        A value sent with `put` does not update a class that the executor has already loaded. `put_argument`
+        also sends the current definitions of the classes, and the globals of their methods. The returned
+        object can only be used as an argument of Python tasks.
         """
         from .._requests.put import put_argument
 
@@ -273,8 +275,8 @@ class View(Calls):
     def stream(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Stream[Any]:
         """Run the generator `fn(*args, **kwargs)` on the cluster, and read its items as they come.
 
-        `fn` may also be an asynchronous generator, or `swift(name)`. Arguments are as for `submit`. The
-        result is for `for` and `async for`, and raises an exception of the task after the items before it.
+        `fn` may also be an asynchronous generator, or `swift(name)`. Arguments are as for `submit`. Read the
+        stream with `for` or `async for`. If the task fails, its exception is raised after the earlier items.
 
         The generator waits while the reader is far behind. It is stopped when the stream is closed or
         dropped, and when the client is shut down. If its process is lost, the stream ends with an error. With

@@ -6,15 +6,15 @@ from typing import NamedTuple
 
 
 class RestartReport(NamedTuple):
-    """What `Client.restart_all_executors` has brought about."""
+    """The result of `Client.restart_all_executors`."""
 
-    #: The number of workers that have confirmed it.
+    #: The number of workers that confirmed the restart.
     workers: int
-    #: The number of processes that these replace.
+    #: The number of executor processes that those workers replace.
     executors: int
-    #: The number of their actors, which keep their processes and their code.
+    #: The number of actors on those workers. Actors keep their processes and their code.
     actors: int
     #: The workers that have not answered in time. They replace their executors when they are back.
     silent: list[str]
-    #: The workers that cannot do it: those of other engines, and of older releases.
+    #: The workers that cannot restart executors, because they stand for an engine or run an older release.
     skipped: list[str]

@@ -28,23 +28,30 @@ def actor(
     get_if_exists: bool = False,
     **kwargs: Any,
 ) -> Actor:
-    """Make `cls(*args, **kwargs)` in an executor of its own, and return its handle without waiting.
+    """Create the actor `cls(*args, **kwargs)` in its own executor, and return its handle without waiting.
 
-    `cls` is a class, a function that returns the object, or `swift(name)`. Arguments are as for `submit`.
-    If the constructor raises an exception, all calls raise it. The options of a view say where the actor
-    runs (`resources`, `affinity`, `anti_affinity`, `spread`); the others apply to its calls.
+    If the constructor raises an exception, it is not retried, and all calls raise that exception. On a view,
+    the options `resources`, `affinity`, `anti_affinity` and `spread` choose where the actor runs.
+
+    If the constructor has a parameter with the name of a setting below, pass that argument by position or
+    with `functools.partial`. Otherwise, using the setting raises `TypeError`.
 
     Args:
-        cls: the constructor.
-        args: its arguments.
-        name: under which `get_actor` finds it. Raises `ActorExists` if another actor has this name.
-        restarts: how often it is made again after its process or its worker died; `math.inf` for always.
-        concurrency: how many calls run at once. Default: 1, and 1,000 if the class has `async` methods.
-            Without those, each of these calls has a thread.
-        detached: whether it outlives this client. Otherwise it ends with it, after the client's tasks.
-        repeat_calls: whether a call that may have run when the process died is made again.
-        get_if_exists: if an actor has this name, return that one.
-        kwargs: further arguments of the constructor.
+        cls: a class, a function that returns the object, or `swift(name)`.
+        args: the arguments of the constructor, as for `submit`.
+        name: a name of up to 255 bytes for `get_actor`. Raises `ActorExists` if a live actor has this name.
+        restarts: how often the actor is created again after its process or worker died; `math.inf` for no
+            limit.
+        concurrency: how many calls run at once. Default: 1, or 1,000 if the class has public `async` methods.
+            Without such methods, each concurrent call runs in a thread.
+        detached: whether the actor outlives this client, in a batch named `actors-SESSION`. Futures then
+            cannot be arguments of the constructor. By default, the actor ends with the client, after the
+            client's tasks.
+        repeat_calls: whether to repeat a call that may have run when the process died. This is the default of
+            the option `idempotent` for calls from any client.
+        get_if_exists: if an actor has this name, return it, whatever its arguments and settings. A warning
+            tells you if it has another class.
+        kwargs: the keyword arguments of the constructor.
     """
     from .._actors.creation import Settings
     from .._actors.handle import Actor
@@ -66,7 +73,7 @@ def actor_pool(
     repeat_calls: bool = False,
     **kwargs: Any,
 ) -> ActorPool:
-    """Make `size` equal actors that share the calls; see `actor`. Each has the resources of the view."""
+    """Create `size` identical actors that share the calls; see `actor`. `resources` apply to each actor."""
     from .._actors.creation import Settings
     from .._actors.limits import POOL_SIZE_MAX
     from .._actors.pool import ActorPool
@@ -80,7 +87,7 @@ def actor_pool(
 
 
 def get_actor(self: AnyView, name: str) -> Actor:
-    """The actor with this name or id, whichever client has made it. Raises `UnknownActor`."""
+    """Find an actor by name or id, whichever client created it. Raises `UnknownActor`."""
     from .._actors.creation import call_options
     from .._actors.listing import named
 

@@ -29,16 +29,16 @@ def gang(
     """Call `fn(rank, *args, **kwargs)` in `size` processes at once, and wait for their results.
 
     `rank` is an `isthmus.ml.Rank`. All ranks start together or none does. If one raises an exception or
-    is lost, all are stopped; without a restart left, its error is raised. The options of a view, such as
+    is lost, all are stopped; if no restart is left, its error is raised. The options of a view, such as
     `resources`, apply to each rank. Raises `TaskRefused` if the cluster is known to be too small.
 
     Args:
         fn: a Python function.
-        args: its further arguments, as for `submit`. They are sent once.
+        args: the arguments after `rank`, as for `submit`. They are sent once.
         size: the number of ranks. Each takes a slot.
         restarts: how often all ranks start again after a failure; `math.inf` for always.
         start_timeout: the seconds to wait for slots, for each attempt, before `TimeoutError`. By default
-            there is no limit if the gang is known to fit, and otherwise one of ten minutes.
+            there is no limit if the gang is known to fit, and otherwise the limit is ten minutes.
         kwargs: further arguments of the function.
     """
     from ..ml._gangs.gang import Gang

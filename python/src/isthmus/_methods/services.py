@@ -39,18 +39,20 @@ def queue(
     max_messages: int | None = None,
     max_bytes: int | str | None = None,
 ) -> Queue[Any]:
-    """The queue with this name.
+    """Return a handle of the message queue with this name.
+
+    The three limits apply to all users of the queue. None leaves a limit unchanged.
 
     Args:
-        broker: `redis://host:port` keeps it in Redis Streams. Default: the scheduler keeps it.
-        codec: "neutral", which Swift reads too, or "pickle". Default: neutral if that keeps the types;
-            otherwise a pickle, which Swift reads if it is small. Redis also has "json",
-            and refuses a value that needs pickle unless this says "pickle".
-        max_deliveries: after so many deliveries without an `ack`, a message becomes a dead letter.
-        max_messages, max_bytes: the bound at which `put` waits or fails. Bytes may be a text like "1MiB".
-
-    A setting applies to all users of the queue, and None leaves it as it is. At first they are 5
-    deliveries, 10,000,000 messages and 256 MiB.
+        broker: `redis://host:port` keeps the queue in Redis Streams. Default: the scheduler keeps it.
+        codec: how messages are serialized: "neutral", which Swift reads too, or "pickle". The default is
+            neutral if that preserves the value's types, and otherwise a pickle, which Swift can read if it is
+            small. A queue on Redis also accepts "json", and pickles values only if you pass "pickle".
+        max_deliveries: after this many deliveries without an `ack`, a message becomes a dead letter.
+            Initially 5.
+        max_messages: the number of messages at which `put` waits or fails. Initially 10,000,000.
+        max_bytes: the size at which `put` waits or fails, in bytes or as a string like "1MiB". Initially 256
+            MiB.
     """
     if isinstance(max_bytes, str):
         max_bytes = parse_size("max_bytes", max_bytes)
@@ -67,7 +69,7 @@ def queue(
 def topic(
     self: Owner, name: str, *, broker: str | None = None, codec: Codec | Literal["json"] = None
 ) -> Topic[Any]:
-    """The topic with this name. `broker` and `codec` are those of `queue`."""
+    """Return a handle of the publish/subscribe topic with this name. See `queue` for the arguments."""
     if broker is not None:
         from .._redis_broker.topics import RedisTopic
 
@@ -78,7 +80,7 @@ def topic(
 
 
 def lock(self: Owner, name: str, timeout: float | timedelta | None = None) -> Lock:
-    """The lock with this name. `with` raises `TimeoutError` if it is taken for `timeout` seconds."""
+    """Return the cluster-wide lock with this name. `with` raises `TimeoutError` after `timeout` seconds."""
     return semaphore(self, name, 1, timeout)
 
 
@@ -90,14 +92,14 @@ def semaphore(self: Owner, name: str, limit: int, timeout: float | timedelta | N
 
 
 def event(self: Owner, name: str) -> Event:
-    """The event with this name."""
+    """Return a handle of the cluster-wide event with this name."""
     from .._services.counters import Event
 
     return Event(self, name)
 
 
 def counter(self: Owner, name: str) -> Counter:
-    """The counter with this name."""
+    """Return a handle of the cluster-wide counter with this name."""
     from .._services.counters import Counter
 
     return Counter(self, name)
@@ -114,20 +116,19 @@ def cache(
     timeout: float | timedelta = 30,
     codec: Codec = None,
 ) -> Cache[Any]:
-    """The cache with this name: values by key, which the workers keep for all clients and tasks.
+    """Return a handle of the named key-value cache, which the workers keep for all clients and tasks.
+
+    The first four settings apply to all users of the cache. None leaves a setting unchanged.
 
     Args:
-        consistency: how fresh a read must be: "strong", "sequential", "weak" or "eventual". It cannot be
-            changed.
-        replicas: how many workers keep each entry, or "all".
-        max_bytes: beyond this size, the least recently used entries are evicted. A text like "1GB" works.
-        max_staleness: how many seconds old a read of a weak cache may be.
-        timeout: after so many seconds, at most 300, an operation raises `CacheUnavailable`.
-        codec: "neutral", which Swift reads too, or "pickle". Default: neutral if that keeps the types;
-            otherwise a pickle, which Swift reads if it is small.
-
-    The first four apply to all users of the cache, and None leaves one as it is. At first, a cache is
-    strong, and has 2 replicas (all if it is eventual), 1 GiB and 1 second.
+        consistency: how fresh a read must be: "strong" (the default), "sequential", "weak" or "eventual". It
+            cannot be changed once the cache exists.
+        replicas: how many workers keep each entry, or "all". Initially 2, or all for an eventual cache.
+        max_bytes: the size beyond which the least recently used entries are evicted, in bytes or as a string
+            like "1GB". Initially 1 GiB.
+        max_staleness: how many seconds old a read of a weak cache may be. Initially 1.
+        timeout: after this many seconds, at most 300, an operation raises `CacheUnavailable`.
+        codec: how values are serialized: "neutral" or "pickle", with the same default as in `queue`.
     """
     from .._cache.cache import opened
 
@@ -149,17 +150,21 @@ def schedule(
     kwargs: Mapping[str, Any] | None = None,
     **task_options: Unpack[Options],
 ) -> Schedule:
-    """Let the cluster run `fn(*args, **kwargs)` at each tick, also after this client has ended.
+    """Run `fn(*args, **kwargs)` on the cluster periodically, even after this client has ended.
 
-    It replaces a schedule with the same name. `fn` may be `swift(name)`, and the options are those of
-    `options`. Raises `ServiceError` for a wrong expression or time zone.
+    Raises `ServiceError` for an invalid cron expression or time zone.
 
     Args:
+        name: the name of the schedule. An existing schedule with this name is replaced.
         when: a cron expression, or an interval in seconds or as a `timedelta`.
+        fn: a Python callable, or `swift(name)`.
         timezone: the zone of the cron expression, for example "Europe/Berlin", or a `ZoneInfo`.
-        missed: what ticks get that have passed while no scheduler ran: one task for all of them, none, or
-            one each.
-        overlap: what a tick does while the last task has not ended: start another, nothing, or wait.
+        missed: what to do about runs that were due while no scheduler ran: "once" starts one task for all of
+            them, "skip" starts none, and "all" starts one for each.
+        overlap: what to do if a run is due before the previous task has ended: "allow" starts another task,
+            "skip" omits the run, and "wait" delays it.
+        kwargs: the keyword arguments of `fn`.
+        task_options: see `Client.options`.
     """
     from .._services.schedules import define
 
@@ -222,17 +227,19 @@ def enqueue(
     kwargs: Mapping[str, Any] | None = None,
     **task_options: Unpack[Options],
 ) -> Job[Any]:
-    """Let the cluster run `fn(*args, **kwargs)`, also after this client has ended.
+    """Enqueue `fn(*args, **kwargs)` as a job, which runs even after this client has ended.
 
-    Returns when the cluster has the job. `fn` may be `swift(name)` or a command. The options are those of
-    `options`, except `cache` and `deadline`.
+    Returns when the cluster has accepted the job.
 
     Args:
-        delay: it starts no earlier than after so many seconds.
-        at: it starts no earlier than at this time, which must have a time zone.
-        key: while a job with this key is unfinished, that one is returned, and nothing is enqueued.
-        rate: limits the starts of all jobs that name this rate.
-        keep: for how many seconds its status and result stay after its end. Default: an hour.
+        fn: a Python callable, `swift(name)` or a command.
+        delay: the minimum number of seconds before the job starts.
+        at: the earliest time at which the job starts. It must have a time zone.
+        key: prevents duplicates. If an unfinished job has this key, that job is returned instead.
+        rate: a rate limit, shared by all jobs whose `Rate` has the same name.
+        keep: how many seconds the status and result are kept after the job ends. Default: an hour.
+        kwargs: the keyword arguments of `fn`.
+        task_options: any of `Client.options`, except `cache` and `deadline`.
     """
     from .._services import enqueuing, steps
 
@@ -261,14 +268,14 @@ async def enqueue_async(
 
 
 def job(self: Owner, job_id: str, /) -> Job[Any]:
-    """The job with this id, which any client may have enqueued. This does not ask the scheduler."""
+    """Return a handle of the job with this id, from any client. This does not check that the job exists."""
     from .._services.enqueued import Job
 
     return Job(self, job_id)
 
 
 def jobs(self: Owner, state: State | None = None, limit: int = 100) -> list[JobStatus]:
-    """The jobs that were enqueued last, the latest first. `limit` is at most 1,000."""
+    """List the most recent jobs, newest first, optionally only in one `state`. `limit` is at most 1,000."""
     from .._services import enqueued, steps
 
     return steps.run(enqueued.listed(self, state, limit))

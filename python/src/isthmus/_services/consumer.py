@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 
 class Consumer(Reading[Message[T]]):
-    """The messages of a queue, for `for` and `async for`; see `Queue.consume`."""
+    """An iterator over the messages of a queue, from `Queue.consume`. It also works with `async for`."""
 
     _stream: Deliveries | None
 

@@ -9,7 +9,7 @@ from .steps import Steps, checked_timeout, run, run_async
 
 
 class Counter(Handle):
-    """An integer of 64 bits, from `Client.counter`. It starts at 0.
+    """A cluster-wide 64-bit integer, from `Client.counter`. It starts at 0.
 
     It can be passed to a task, or captured by its function.
     """
@@ -27,7 +27,7 @@ class Counter(Handle):
         return int(await self._ask_async("add", amount=amount))
 
     def get(self) -> int:
-        """The present value."""
+        """The current value."""
         return int(self._ask("get"))
 
     async def get_async(self) -> int:
@@ -35,7 +35,7 @@ class Counter(Handle):
         return int(await self._ask_async("get"))
 
     def set(self, value: int) -> int:
-        """Replace the value. Returns the one before."""
+        """Replace the value. Returns the previous value."""
         check_integer("value", value)
         return int(self._ask("set", value=value))
 

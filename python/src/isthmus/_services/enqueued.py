@@ -31,25 +31,32 @@ _MESSAGE_BYTES_MAX: Final = 1_000
 class JobStatus:
     """The state of a job at one moment."""
 
+    #: The id to pass to `Client.job`.
     id: str
-    #: "scheduled" until its time, "waiting" for its rate or a slot, "running" also between attempts, and then
-    #: "succeeded", "failed" or "cancelled".
+    #: "scheduled" until the job is due, "waiting" for its rate limit or a slot, "running" (also between
+    #: attempts), and finally "succeeded", "failed" or "cancelled".
     state: State
     #: The name of its function.
     function: str
+    #: The `key` that was passed to `Client.enqueue`.
     key: str | None
-    #: When the cluster got it, the earliest time of its start, and its end; in UTC.
+    #: When the cluster accepted the job, in UTC.
     enqueued: datetime
+    #: The earliest time at which the job may start, in UTC.
     due: datetime
+    #: When the job ended, in UTC; None until then.
     ended: datetime | None
-    #: The id of its task for `isthmus explain`, and the number of its latest attempt; 0 before the first.
+    #: The id of the job's task, for `isthmus explain`.
     task: str | None
+    #: The number of the latest attempt; 0 before the first.
     attempt: int
-    #: The last `report_progress` of that attempt.
+    #: The amount of finished work in the latest attempt's last `report_progress`.
     done: int | None
+    #: The total amount of work in that report.
     total: int | None
+    #: The message of that report.
     message: str
-    #: Why it has failed, why no worker can run it, or why its value is not kept.
+    #: Why the job failed, why no worker can run it, or why its result was not kept.
     error: str | None
 
 
@@ -69,22 +76,23 @@ def request(calls: Calls, verb: str, name: str, payloads: bytes = b"", /, **argu
 
 
 class Job(Handle, Generic[T]):
-    """A call that belongs to the cluster, from `Client.enqueue` or `Client.job`. Only `cancel` stops it.
+    """The handle of an enqueued call, from `Client.enqueue` or `Client.job`.
 
-    Its methods raise `UnknownJob` if there is no such job, or no longer. It can be passed to a task.
+    A job belongs to the cluster, so only `cancel` stops it. The methods raise `UnknownJob` if the job does
+    not exist or has expired. The handle can be passed to a task.
     """
 
     _service = SERVICE
-    #: Whether the call that has returned this has made the job, and not found it by its key or id.
+    #: True if `enqueue` created the job; False if an existing job was found by its key or id.
     is_new: bool = False
 
     @property
     def id(self) -> str:
-        """What `Client.job` takes, in any program."""
+        """The id with which any program can find the job through `Client.job`."""
         return self.name
 
     def status(self) -> JobStatus:
-        """Its state and progress."""
+        """The job's current state and progress."""
         return _status(run(self._about("status")))
 
     async def status_async(self) -> JobStatus:
@@ -92,7 +100,7 @@ class Job(Handle, Generic[T]):
         return _status(await run_async(self._about("status")))
 
     def cancel(self, *, running: bool = True) -> bool:
-        """Cancel it. True means that its function has not been called and never will be.
+        """Cancel the job. Returns True if its function has not been called and never will be.
 
         A job that has begun is stopped, unless `running` is false.
         """
@@ -103,7 +111,7 @@ class Job(Handle, Generic[T]):
         return bool(await run_async(self._about("cancel", running=None if running else False)))
 
     def result(self, timeout: float | timedelta | None = None) -> T:
-        """Wait for its end, and return its value or raise its exception, as a future does.
+        """Wait for the job to end, and return its value or raise its exception, as a future does.
 
         Raises `TimeoutError` after `timeout` seconds, and the job goes on. Raises `ServiceError` if the
         outcome could not be kept.
@@ -158,7 +166,7 @@ def listed(client: Owner, state: State | None, limit: int) -> Steps[list[JobStat
 
 
 def report_progress(done: int, total: int | None = None, message: str = "") -> bool:
-    """Show in the status of the running job how far it is. Each report waits for the scheduler.
+    """Record the progress of the running job in its `JobStatus`. Each report waits for the scheduler.
 
     Returns false if this code does not run as a job, so that its function can also be called directly.
     """

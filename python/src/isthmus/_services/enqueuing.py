@@ -37,9 +37,10 @@ _RATE_COUNT_MAX: Final = 1_000_000
 
 @dataclass(frozen=True)
 class Rate:
-    """In the whole cluster, at most `count` of the jobs with this name start within any `per` seconds.
+    """A rate limit for `Client.enqueue`: at most `count` jobs start within any `per` seconds.
 
-    The numbers of the job that was enqueued last apply to all.
+    All jobs in the cluster whose rates have the same `name` share the limit. If their `count` or `per`
+    differ, the values of the most recently enqueued job apply.
     """
 
     name: str

@@ -99,6 +99,7 @@ class Handle:
     def __init__(self, client: Owner | None, name: str) -> None:
         check_name(f"a {type(self).__name__.lower()}", name)
         self._client = client
+        #: The name that identifies this object in the cluster.
         self.name: str = name
 
     def _settings(self) -> tuple[Any, ...]:

@@ -41,7 +41,7 @@ class _Acquisition(Call[int]):
 
 
 class Held:
-    """A lock, or a place of a semaphore, held until `release` or the end of its client, task or actor."""
+    """An acquired lock or semaphore permit, held until `release` or until its client, task or actor ends."""
 
     def __init__(
         self, client: Owner, calls: Calls, name: str, token: int, scope: Scope | None = None
@@ -58,7 +58,7 @@ class Held:
         self.token: int = token
 
     def release(self) -> None:
-        """Release it, and wait until the scheduler has confirmed that. Raises `NotHeld` if it was lost."""
+        """Release the lock and wait for the scheduler to confirm. Raises `NotHeld` if the lock was lost."""
         if self._is_released:
             raise NotHeld(f"the lock {self._name!r} was already released")
         self._let_go().result()
@@ -114,7 +114,7 @@ class Lock(Handle):
         return self._limit, self._timeout
 
     def acquire(self, timeout: float | timedelta | None = None) -> Held:
-        """Wait for its turn. Raises `TimeoutError` after `timeout` seconds; with 0, it only tries.
+        """Wait for the lock. Raises `TimeoutError` after `timeout` seconds; with 0, it does not wait.
 
         The default is the timeout that the lock was made with.
         """

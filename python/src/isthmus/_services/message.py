@@ -50,13 +50,15 @@ class Message(Generic[T]):
         reason: str | None,
         settler: Settler | None,
     ) -> None:
+        #: The value that was put into the queue.
         self.value = value
         #: Identifies the message within its queue.
         self.id = id
         #: The number of this delivery, starting at 1.
         self.deliveries = deliveries
+        #: The priority that was passed to `Queue.put`.
         self.priority = priority
-        #: When it was put, in seconds since 1970.
+        #: When the message was put, in seconds since 1970.
         self.time = time
         #: Why it is a dead letter; None for other messages.
         self.reason = reason
@@ -88,7 +90,7 @@ class Message(Generic[T]):
         return confirmation
 
     def context(self) -> AbstractContextManager[None]:
-        """A block that runs inside the hooks, with the context in which the message was put."""
+        """A context manager that restores the sender's context, such as its trace; see `isthmus.hooks`."""
         return self._context() if hasattr(self, "_context") else nullcontext()
 
     def _not_held(self) -> NotHeld:

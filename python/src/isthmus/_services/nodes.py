@@ -21,9 +21,9 @@ SERVICE: Final = "nodes"
 class NodeInfo:
     """One worker of a cluster, as `Client.nodes` lists it."""
 
-    #: Empty if it has none.
+    #: The name of the worker; empty if it has no name.
     name: str
-    #: As in `Outcome.worker`.
+    #: The worker's session id, as in `Outcome.worker`.
     session: str
     #: The name of its machine.
     host: str
@@ -31,14 +31,17 @@ class NodeInfo:
     state: str
     #: "native", or the name of the backend to which it passes its tasks.
     backend: str
-    #: How many tasks it can run at once, and how many it has reported as running.
+    #: How many tasks the worker can run at once.
     slots: int
+    #: How many tasks the worker has reported as running.
     running: int
-    #: What it offers. Memory is in bytes.
+    #: The resources that the worker offers. Memory is in bytes.
     resources: dict[str, float]
+    #: The labels that the options `affinity` and `anti_affinity` match.
     labels: dict[str, str]
     #: Its version of Python, such as "3.12"; None if it has none.
     python: str | None
+    #: The names of the Swift functions that the worker can run.
     swift_functions: list[str]
 
     def capacity(
@@ -47,7 +50,7 @@ class NodeInfo:
         affinity: Mapping[str, str] | None = None,
         anti_affinity: Mapping[str, str] | None = None,
     ) -> int:
-        """How many tasks with these options it could run at once if it were idle, with a slot for each."""
+        """How many tasks with these options the worker could run at once if it were idle, one per slot."""
         places = _requirements.places(_requirements.resources(resources) or (), self.resources)
         own = (self.labels | {session_label(self.session): "yes"}).items()
         wanted = set(_requirements.labels("affinity", affinity) or ())

@@ -38,21 +38,29 @@ _ONCE: Final = packed({"once": True})
 class QueueStatus:
     """The state of a queue at one moment."""
 
+    #: The name of the queue.
     name: str
-    #: Messages that wait for a consumer, that wait for their time, and that consumers or tasks hold.
+    #: The number of messages that wait for a consumer.
     ready: int = 0
+    #: The number of messages whose delay has not passed.
     delayed: int = 0
+    #: The number of messages that consumers or tasks have not yet acknowledged.
     held: int = 0
-    #: Messages in its queue of dead letters.
+    #: The number of dead letters.
     dead: int = 0
+    #: The size of the messages.
     bytes: int = 0
+    #: The number of consumers.
     consumers: int = 0
     #: Calls of `put` that wait because the queue is full.
     waiting_puts: int = 0
-    #: The name of the function of `serve`.
+    #: The name of the function that was passed to `Queue.serve`.
     served_by: str | None = None
+    #: The number of deliveries after which a message becomes a dead letter.
     max_deliveries: int = limits.QUEUE_DELIVERIES_DEFAULT
+    #: The number of messages at which the queue is full.
     max_messages: int = limits.QUEUE_MESSAGES_DEFAULT
+    #: The size at which the queue is full.
     max_bytes: int = limits.QUEUE_BYTES_DEFAULT
     #: Why the tasks of `serve` cannot run now.
     trouble: str | None = None
@@ -111,9 +119,9 @@ class Queue(Sender, Generic[T]):
     ) -> Confirmation[int]:
         """Add a message. Returns at once, with a future whose result is the id of the message.
 
-        It is delivered after `delay` seconds, and before messages with a lower `priority`. At the bound of
-        the queue, the confirmation waits for room, or fails with `QueueFull` if `when_full` is "fail". This
-        method only blocks while many messages are unconfirmed. Raises `MessageTooLarge` and
+        The message is delivered after `delay` seconds, and before messages with a lower `priority`. If the
+        queue is full, the future waits for room, or fails with `QueueFull` if `when_full` is "fail". This
+        method blocks only while many messages are unconfirmed. Raises `MessageTooLarge` and
         `NotSerializable`.
         """
         is_plain = delay == 0 and priority == 0 and when_full == "wait"
@@ -144,7 +152,7 @@ class Queue(Sender, Generic[T]):
         return records.call_body(self._service, "put", self.name, packed(arguments))
 
     def get(self, timeout: float | timedelta | None = None) -> Message[T]:
-        """Take one message. Raises `TimeoutError` after `timeout` seconds; with 0, it only tries."""
+        """Take one message. Raises `TimeoutError` after `timeout` seconds; with 0, it does not wait."""
         return run(self._get(timeout))
 
     async def get_async(self, timeout: float | timedelta | None = None) -> Message[T]:
@@ -169,12 +177,14 @@ class Queue(Sender, Generic[T]):
                 raise
 
     def consume(self, prefetch: int | None = None, timeout: float | timedelta | None = None) -> Consumer[T]:
-        """An iterator over the messages, for `for` and `async for`. Each needs its `ack` or `nack`.
+        """Iterate over the messages with `for` or `async for`. Call `ack` or `nack` on each message.
 
-        It has at most `prefetch` messages on their way or in its buffer. By default it adapts this number to
-        the pace of the program and of the link, so that no message waits long behind a busy consumer. It ends
-        after `timeout` seconds without a message. When it is closed or dropped, it gives back what it has not
-        shown.
+        When the iterator is closed or dropped, its prefetched messages return to the queue.
+
+        Args:
+            prefetch: the maximum number of messages in transit or buffered. By default, this adapts to the
+                speed of the program and the network, so that no message waits long behind a busy consumer.
+            timeout: the iteration ends after this many seconds without a message.
         """
         if prefetch is not None:
             check_integer("prefetch", prefetch, 1, limits.PREFETCH_ASKED_MAX)
@@ -208,12 +218,16 @@ class Queue(Sender, Generic[T]):
     def serve(
         self, fn: Callable[[T], object], concurrency: int | None = None, **task_options: Unpack[ServeOptions]
     ) -> None:
-        """Let the cluster run `fn(value)` as a task for each message, also after this client has ended.
+        """Run `fn(value)` on the cluster as a task for each message, even after this client has ended.
 
-        `fn` may be `swift(name)`, and replaces the function of an earlier `serve`. At most `concurrency` of
-        its tasks are unfinished, and their values are dropped. The options are those of `Client.options`. If
-        a task fails for good, its message becomes a dead letter. With the mode "thread" or "asyncio", those
-        `concurrency` tasks share an executor. The definition keeps the client's shipped code and `env`.
+        The cluster stores the function with the client's shipped code and `env`. Results are discarded. If a
+        task fails permanently, its message becomes a dead letter.
+
+        Args:
+            fn: a Python callable, or `swift(name)`. It replaces the function of an earlier `serve`.
+            concurrency: the maximum number of unfinished tasks. With the mode "thread" or "asyncio", these
+                tasks share an executor.
+            task_options: see `Client.options`.
         """
         if concurrency is not None:
             check_integer("concurrency", concurrency, 1)
@@ -224,16 +238,16 @@ class Queue(Sender, Generic[T]):
         self._ask("serve", payloads, concurrency=concurrency, **job)
 
     def unserve(self) -> bool:
-        """Make no more tasks of its messages. Returns whether the queue was served."""
+        """Stop starting tasks for the messages. Returns whether the queue was served."""
         return bool(self._ask("unserve"))
 
     @property
     def dead_letters(self) -> Queue[T]:
-        """The queue of the messages that have failed for good. Each has a `reason`."""
+        """The queue of messages that have failed permanently. Each has a `reason`."""
         return Queue(self._client, self.name + deliveries.DEAD, self._codec)
 
     def peek(self, count: int = 10) -> list[Message[T]]:
-        """The next messages, which stay in the queue."""
+        """Return up to `count` of the next messages without removing them from the queue."""
         check_integer("count", count, 1)
         call = self._answer("peek", b"", {"count": count})
         return [deliveries.shown(delivery) for delivery in deliveries.parse(call.result(), call.payloads)]
@@ -252,7 +266,7 @@ class Queue(Sender, Generic[T]):
         self._ask("delete")
 
     def status(self) -> QueueStatus:
-        """How many messages it has, and its settings."""
+        """The queue's message counts and settings."""
         for told in self._ask("list"):
             names = (field.name for field in fields(QueueStatus))
             return QueueStatus(**{name: told[name] for name in names if name in told})

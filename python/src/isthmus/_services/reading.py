@@ -56,7 +56,7 @@ class Reading(Generic[T]):
         return item
 
     def close(self) -> None:
-        """End the iteration. A queue gets back the messages that were not shown. Any thread may call this."""
+        """End the iteration, from any thread. Prefetched messages of a queue return to that queue."""
         run(self._close())
 
     def __enter__(self) -> Self:

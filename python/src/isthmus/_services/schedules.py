@@ -25,24 +25,35 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=timezone.utc)
 class ScheduleStatus:
     """The state of a schedule at one moment."""
 
+    #: The name of the schedule.
     name: str
-    #: Either the cron expression, or the interval in seconds.
+    #: The cron expression; None if the schedule has an interval.
     cron: str | None
+    #: The interval in seconds; None if the schedule has a cron expression.
     every: float | None
+    #: The time zone of the cron expression.
     timezone: str
+    #: The policy for missed runs; see `Client.schedule`.
     missed: str
+    #: The policy for overlapping runs; see `Client.schedule`.
     overlap: str
     #: The name of its function.
     function: str
-    #: The times of the next and the last tick, in UTC.
+    #: When the next run is due, in UTC.
     next: datetime
+    #: When the previous run was due, in UTC.
     last: datetime | None
-    #: Its tasks that have not ended, all its tasks, those that have failed, and ticks without a task.
+    #: The number of tasks that have not ended.
     running: int
+    #: The number of tasks started so far.
     runs: int
+    #: The number of tasks that failed.
     failures: int
+    #: The number of due runs for which no task was started.
     skipped: int
+    #: The id of the most recent task.
     last_task: str | None
+    #: The most recent error, or why the schedule is paused.
     last_error: str | None
 
 
@@ -69,23 +80,23 @@ def _status(told: dict[str, Any]) -> ScheduleStatus:
 
 
 class Schedule(Handle):
-    """A schedule, from `Client.schedule`. It goes on without this object and its client."""
+    """The handle of a schedule, from `Client.schedule`. The schedule outlives the handle and its client."""
 
     _service = _SERVICE
 
     @property
     def next(self) -> datetime:
-        """The time of the next tick, in UTC. This asks the scheduler."""
+        """When the next run is due, in UTC. This asks the scheduler."""
         return self.status().next
 
     def status(self) -> ScheduleStatus:
-        """Its definition and its runs. Raises `ServiceError` if it was removed."""
+        """The schedule's definition and run counts. Raises `ServiceError` if it was removed."""
         for told in self._ask("list"):
             return _status(told)
         raise ServiceError(f"there is no schedule {self.name!r}: it was removed", "invalid")
 
     def remove(self) -> bool:
-        """Make no more tasks. Returns whether the schedule existed."""
+        """Remove the schedule, so that it starts no more tasks. Returns whether it existed."""
         return bool(self._ask("remove"))
 
     status_async = awaitable(status)

@@ -59,7 +59,8 @@ class Subscription(Reading[T]):
         self._client = client
         self._name = name
         self._timeout = timeout
-        #: The messages up to the last value that were dropped because it was slow, or could not be decoded.
+        #: How many messages before the last value were dropped, because the subscriber was too slow or they
+        #: could not be decoded.
         self.missed: int = 0
 
     def _at_hand(self) -> T:
@@ -155,10 +156,12 @@ class Topic(Sender, Generic[T]):
     def subscribe(
         self, when_slow: Literal["drop", "wait"] = "drop", timeout: float | timedelta | None = None
     ) -> Subscription[T]:
-        """An iterator over the values that are published after this returns.
+        """Iterate over the values that are published after this call returns.
 
-        If it falls too far behind, it loses the oldest messages and counts them in `missed`; with
-        `when_slow="wait"`, publishers wait for it instead. It ends after `timeout` seconds without a message.
+        Args:
+            when_slow: what happens if the subscriber falls too far behind. With "drop", it loses the oldest
+                messages and counts them in `missed`. With "wait", publishers wait for it.
+            timeout: the iteration ends after this many seconds without a message.
         """
         if when_slow not in ("drop", "wait"):
             raise ValueError(f'when_slow is "drop" or "wait", not {when_slow!r}')

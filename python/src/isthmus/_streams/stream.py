@@ -58,7 +58,7 @@ class Stream(Generic[T_co]):
 
     @property
     def future(self) -> Future[Any]:
-        """That of the task, for its id, outcome and output. Its result is what the generator returns."""
+        """The future of the task that runs the generator. Its result is the generator's return value."""
         return self._reader.task
 
     def __iter__(self) -> Self:

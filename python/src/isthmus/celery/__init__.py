@@ -33,12 +33,13 @@ def install(
 
     Args:
         keys: for TCP, the file `client.key`. Default: the variable `ISTHMUS_CLIENT_KEY`.
-        import_name: how workers import the app, as "module:variable". Default: the module that has made it.
+        import_name: how workers import the app, as "module:variable". Default: the module that created it.
         queues: for names of Celery's queues, where and how many of their tasks run: `concurrency`,
             `resources`, `affinity`, `anti_affinity`, `spread` and `priority`, as for `Queue.serve`.
         confirm: whether sending waits until the scheduler has the message. If not, the end of the program
-            waits, and one that is killed may lose its last tasks.
-        loglevel, logfile: as the flags of `celery worker`.
+            waits, and a program that is killed may lose its last tasks.
+        loglevel: like `--loglevel` of `celery worker`.
+        logfile: like `--logfile` of `celery worker`.
     """
     from . import _checks
 

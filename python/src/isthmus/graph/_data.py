@@ -80,7 +80,7 @@ class GraphData:
     repeats: int = 0
     """The rows of its input that repeat an earlier edge."""
     doubts: tuple[Span, ...] = ()
-    """The pieces of its files with ids that may be none."""
+    """The parts of the input files with ids that may not be real ids."""
 
     @property
     def node_count(self) -> int:

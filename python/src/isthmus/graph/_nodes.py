@@ -15,7 +15,7 @@ from ._tasks.stored import Job, Stored
 
 
 class NodeView:
-    """A node as the function of `Graph.map_nodes` gets it. Views of one node are equal and hash alike."""
+    """A graph node, as passed to the function of `Graph.map_nodes`. Views of the same node are equal."""
 
     __slots__ = ("_graph", "_names", "_node")
 
@@ -24,7 +24,7 @@ class NodeView:
 
     @property
     def id(self) -> Any:
-        """The user's id."""
+        """The id of the node, as given in the input."""
         found = self._graph.id_of(self._node)
         return found if self._names is None else self._names[found]
 

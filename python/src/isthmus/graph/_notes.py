@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 
 class GraphInputWarning(UserWarning):
-    """The input was read, but may mean another graph: a column of numbers is unused, or an id is odd."""
+    """The input was read, but perhaps not as intended: a numeric column is unused, or an id looks wrong."""
 
 
 class Note(NamedTuple):

@@ -17,10 +17,10 @@ ROWS_SHOWN: Final = 10
 
 
 class Table:
-    """Columns in this process, which convert to the tables of pandas, Polars and Arrow.
+    """A table of results in this process, which converts to pandas, Polars and Arrow.
 
-    With `labels`, the `id_columns` hold positions in that list. It has the nodes of a networkx graph that are
-    neither all integers nor all texts.
+    If the nodes of a networkx graph are neither all integers nor all strings, the constructor gets them as
+    `labels`, and the `id_columns` hold positions in that list.
     """
 
     def __init__(

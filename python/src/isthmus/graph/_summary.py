@@ -17,28 +17,31 @@ HUBS_SHOWN: Final = 5
 
 @dataclass(frozen=True, repr=False)
 class Summary:
-    """What `Graph.summary` returns. It prints as a table, also in a notebook."""
+    """The result of `Graph.summary`. It prints as a table, also in a notebook.
+
+    `nodes`, `edges` and `loops` are counts, and `directed` tells whether edges have a direction.
+    """
 
     nodes: int
     edges: int
     directed: bool
     loops: int
     isolated: int
-    """The nodes without any edge."""
+    """The number of nodes without any edge."""
     components: int
     """The number of weak components."""
     largest_component: int
-    """The number of its nodes."""
+    """The number of nodes in the largest component."""
     degrees: tuple[int, float, int] | None
-    """The least, the median and the greatest; None without nodes."""
+    """The minimum, median and maximum degree; None without nodes."""
     weights: tuple[float, float] | None
-    """The least and the greatest; None without weights."""
+    """The minimum and maximum weight; None without weights."""
     hubs: dict[Any, int]
     """The nodes with the greatest degrees."""
     nbytes: int
     """The size of the graph in an object store."""
     attributes: tuple[str, ...] = ()
-    """The names of those of the nodes."""
+    """The names of the node attributes."""
     notes: tuple[str, ...] = ()
     """See `Graph.notes`."""
 

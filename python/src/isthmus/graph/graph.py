@@ -29,12 +29,13 @@ from ._tasks.stored import Job, Stored
 class Graph:
     """An immutable graph in the object store of a cluster, from `read`, `from_edges` or `from_networkx`.
 
-    Its methods wait for their tasks, and Ctrl-C stops these. A result has a row for each node, and the same
-    bits on any cluster. An unknown id raises `KeyError`. Arguments with the same name mean the same:
+    The methods wait for their tasks, and Ctrl-C cancels those tasks. An algorithm returns a `Result` with a
+    row for each node; its description names the column. Results are identical, bit for bit, on any cluster.
+    An unknown id raises `KeyError`. Several methods share these arguments:
 
     - `sources`, `nodes`: one id, or any iterable of ids.
-    - `weighted`: whether weights count, if the graph has some.
-    - `progress`: True for a bar, False for none. By default, long work has one in terminals and notebooks.
+    - `weighted`: whether to use the edge weights, if the graph has any.
+    - `progress`: whether to show a progress bar. By default, long work shows one in terminals and notebooks.
     """
 
     #: The functions of networkx accept this class.
@@ -46,7 +47,7 @@ class Graph:
 
     @classmethod
     def from_future(cls, client: AnyClient, data: Future[GraphData]) -> Graph:
-        """The graph that a task makes. Waits for it, and raises its exception."""
+        """Wait for a task that returns `GraphData`, and return its graph or raise its exception."""
         return cls(Stored(client, data))
 
     @property
@@ -56,7 +57,7 @@ class Graph:
 
     @property
     def data(self) -> Future[GraphData]:
-        """The future of its arrays."""
+        """The future of the arrays that store the graph."""
         return self.stored.data
 
     @property
@@ -86,15 +87,15 @@ class Graph:
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """What its reader has not used, or has doubts about."""
+        """Notes on input that was ignored or looked doubtful."""
         return self.stored.notes
 
     def is_directed(self) -> bool:
-        """`directed`, as networkx asks for it."""
+        """The same as `directed`, for compatibility with networkx."""
         return self.directed
 
     def is_multigraph(self) -> bool:
-        """False; networkx asks for it."""
+        """Always False, for compatibility with networkx."""
         return False
 
     def __len__(self) -> int:
@@ -168,7 +169,7 @@ class Graph:
         return graph
 
     def degrees(self, direction: Direction = "all", *, weighted: bool = False) -> Result:
-        """`degree`: the number of edges that go "out", "in", or "all"; or the sum of their weights.
+        """Each node's `degree`: the number or total weight of its "out", "in" or "all" edges.
 
         A loop counts for both of its ends.
         """
@@ -179,7 +180,7 @@ class Graph:
     def map_nodes(
         self, function: Callable[[NodeView], Any], nodes: Any = None, *, progress: bool | None = None
     ) -> Result:
-        """`value`: what `function` returns for the `NodeView` of each node. A dict gives several columns.
+        """Call `function` with each node's `NodeView`. Results go in `value`; a dict gives several columns.
 
         The calls run in tasks, which share the graph.
         """
@@ -189,7 +190,7 @@ class Graph:
     # Other graphs.
 
     def subgraph(self, nodes: Any) -> Graph:
-        """These nodes, with the edges between them."""
+        """The subgraph of these nodes and the edges between them."""
         return Graph(self.stored.derived("subgraph", building.subgraph, self.stored.ids.numbers(nodes)))
 
     def neighborhood(self, nodes: Any, radius: int = 1, *, direction: Direction = "out") -> Graph:
@@ -211,7 +212,7 @@ class Graph:
     def bfs(
         self, sources: Any, *, depth: int | None = None, direction: Literal["out", "in"] = "out"
     ) -> Result:
-        """`distance`: the number of edges from the nearest source; None without a path of up to `depth`.
+        """Each node's `distance` in edges from the nearest source; None without a path of up to `depth`.
 
         With `direction="in"`, the paths lead to the sources.
         """
@@ -224,7 +225,7 @@ class Graph:
     def shortest_paths(
         self, sources: Any, *, cutoff: float | None = None, direction: Literal["out", "in"] = "out"
     ) -> Result:
-        """`distance`: like `bfs`, but the least sum of weights. A negative weight raises `ValueError`."""
+        """Like `bfs`, but `distance` is the least sum of weights. Negative weights raise `ValueError`."""
         checks.choice("direction", direction, "out", "in")
         cutoff = None if cutoff is None else checks.number("cutoff", cutoff)
         job = Job("shortest_paths", backwards=direction == "in")
@@ -238,7 +239,7 @@ class Graph:
         return None if found is None else ids.as_list(found)
 
     def components(self, *, strong: bool = False) -> Result:
-        """`component`: a number from 0, the largest. Only `strong` components heed directions."""
+        """Each node's `component`, numbered from 0 for the largest. Directions count only with `strong`."""
         found = self.stored.run(Job("components"), work.components, checks.flag("strong", strong))
         return self._result("component", found.astype(np.int32))
 
@@ -254,15 +255,15 @@ class Graph:
         iterations: int = 1000,
         progress: bool | None = None,
     ) -> Result:
-        """`pagerank`, with the sum 1. A negative weight raises `ValueError`.
+        """Each node's `pagerank`; the ranks add up to 1. A negative weight raises `ValueError`.
 
         Args:
-            damping: the probability that the walk follows an edge instead of restarting.
+            damping: the probability that the random walk follows an edge instead of restarting.
             personalization: where the walk restarts: nodes, or a mapping from nodes to weights. Default:
-                anywhere. It also restarts at a node that no edge leaves.
-            tolerance: it ends when an iteration changes the ranks by less than this in all. With 0, it
-                makes exactly `iterations`.
-            iterations: if it has not reached the tolerance after so many, it raises `ArithmeticError`.
+                anywhere. The walk also restarts when it reaches a node without outgoing edges.
+            tolerance: stop when an iteration changes the ranks by less than this in total. With 0, run
+                exactly `iterations` iterations.
+            iterations: raise `ArithmeticError` if the ranks have not converged after this many iterations.
         """
         options = {
             "damping": checks.number("damping", damping, 1),
@@ -292,7 +293,7 @@ class Graph:
         endpoints: bool = False,
         progress: bool | None = None,
     ) -> Result:
-        """`betweenness`: the share of the shortest paths between other nodes that pass through a node.
+        """Each node's `betweenness`: the share of shortest paths between other nodes that pass through it.
 
         Args:
             samples: estimate it from this many sources, which `seed` chooses. Default: it is exact.
@@ -317,7 +318,10 @@ class Graph:
         direction: Literal["out", "in"] = "in",
         progress: bool | None = None,
     ) -> Result:
-        """`closeness`: 1 by the mean distance from the nodes that reach a node, times their share of all.
+        """Each node's `closeness` centrality.
+
+        This is the reciprocal of the mean distance from the nodes that reach it, times their share of all
+        nodes.
 
         Args:
             nodes: only these get a row. Default: all.
@@ -334,14 +338,14 @@ class Graph:
     # Cohesion. Weights and loops do not count.
 
     def triangles(self, *, progress: bool | None = None) -> Result:
-        """`triangles`: how many a node is in. Directions are ignored."""
+        """The number of `triangles` that each node is part of. Directions are ignored."""
         job = Job("triangles", progress=progress)
         return self._result("triangles", algorithms.triangles(self.stored, job, "undirected"))
 
     def clustering(
         self, definition: cohesion.Definition = "networkx", *, progress: bool | None = None
     ) -> Result:
-        """`clustering`: the share of a node's possible triangles that exist.
+        """Each node's `clustering` coefficient: the share of its possible triangles that exist.
 
         `definition` matters in a directed graph: "networkx" (Fagiolo's), "graphalytics" or "undirected".
         """
@@ -350,7 +354,7 @@ class Graph:
         return self._result("clustering", algorithms.clustering(self.stored, job, definition))
 
     def core_numbers(self) -> Result:
-        """`core`: the greatest k for which the node is in a subgraph whose degrees are all k or more."""
+        """Each node's `core`: the greatest k for which it is in a subgraph with all degrees at least k."""
         return self._result("core", self.stored.run(Job("core_numbers"), cohesion.core_numbers))
 
     # Communities. Directions are ignored, so opposite edges add their weights, which must not be negative.
@@ -370,9 +374,10 @@ class Graph:
         weighted: bool = True,
         progress: bool | None = None,
     ) -> Result:
-        """`community`: a number from 0, the largest. They are connected, and have a high modularity.
+        """Each node's `community` by the Leiden algorithm, numbered from 0 for the largest.
 
-        A greater `resolution` gives smaller communities. Each of the `iterations` improves on the last.
+        The communities are connected and have a high modularity. A greater `resolution` gives smaller
+        communities. Each of the `iterations` improves on the last.
         """
         resolution, iterations = (
             checks.number("resolution", resolution),
@@ -384,7 +389,7 @@ class Graph:
     def louvain(
         self, *, seed: int = 0, resolution: float = 1.0, weighted: bool = True, progress: bool | None = None
     ) -> Result:
-        """`community`: like `leiden`, but a community need not be connected."""
+        """Like `leiden`, but by the Louvain algorithm, so a community need not be connected."""
         options = {"seed": checks.seed(seed), "resolution": checks.number("resolution", resolution)}
         return self._communities(communities.louvain, weighted, progress, **options)
 
@@ -396,7 +401,9 @@ class Graph:
         iterations: int | None = None,
         progress: bool | None = None,
     ) -> Result:
-        """`community`: a number from 0, the largest. Nodes join what most of their neighbours belong to.
+        """Each node's `community`, numbered from 0 for the largest.
+
+        Each node joins the community that most of its neighbours belong to.
 
         With `iterations`, it is CDLP of Graphalytics: all nodes change at once so many times, the smallest
         label wins a tie, weights do not count, and a community is named by the id of a node.
@@ -413,7 +420,7 @@ class Graph:
         return Result(table, self.stored.labels, table.column_names)
 
     def modularity(self, partition: Any, *, resolution: float = 1.0, weighted: bool = True) -> float:
-        """The modularity of a result such as that of `leiden`, of another mapping, or of sets of nodes."""
+        """The modularity of a partition: a result of `leiden`, another mapping, or sets of nodes."""
         job, labels = (
             Job("modularity", checks.flag("weighted", weighted)),
             _checks.partition(self.stored.ids, partition),
@@ -424,7 +431,7 @@ class Graph:
     # Drawing.
 
     def layout(self, *, seed: int = 0, weighted: bool = True, progress: bool | None = None) -> Result:
-        """`x` and `y`: positions at which neighbours are close, from a multilevel force-directed layout.
+        """Each node's `x` and `y` in a multilevel force-directed layout, which keeps neighbours close.
 
         Heavier edges are shorter; a negative weight raises `ValueError`. Directions and loops are ignored.
         The largest component lies around the origin, and the others around it. `isthmus.viz.graph` draws it.

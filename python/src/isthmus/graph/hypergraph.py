@@ -52,12 +52,12 @@ class Hypergraph:
 
     @property
     def node_count(self) -> int:
-        """The number of nodes, also of those in no edge."""
+        """The number of nodes, including those in no edge."""
         return self._stored.sizes.nodes
 
     @property
     def edge_count(self) -> int:
-        """The number of edges, also of the empty ones."""
+        """The number of edges, including empty ones."""
         return self._stored.sizes.edges
 
     @property
@@ -82,7 +82,7 @@ class Hypergraph:
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """What its reader has not used, or has doubts about."""
+        """Notes on input that was ignored or looked doubtful."""
         return tuple(map(str, self._stored.noticed()))
 
     def __repr__(self) -> str:
@@ -106,7 +106,7 @@ class Hypergraph:
         return self._stored.ids_of("nodes").as_list()
 
     def edges(self) -> list[Any]:
-        """The ids of the edges, in the same kind of order."""
+        """The ids of the edges, sorted like `nodes`."""
         return self._stored.ids_of("edges").as_list()
 
     def node_attributes(self) -> dict[Any, dict[str, Any]]:
@@ -123,11 +123,11 @@ class Hypergraph:
         return self._result(kind, name, self._stored.call(name + "s", work.counts, kind, direction))
 
     def degrees(self, direction: Direction | None = None) -> Result:
-        """`degree`: the number of edges that have a node, or that have it in their "head" or "tail"."""
+        """Each node's `degree`: how many edges contain it, or contain it in their "head" or "tail"."""
         return self._counts("nodes", "degree", direction)
 
     def sizes(self, direction: Direction | None = None) -> Result:
-        """`size`: the number of nodes in an edge, or in its "head" or "tail"."""
+        """Each edge's `size`: the number of its nodes, or of the nodes in its "head" or "tail"."""
         return self._counts("edges", "size", direction)
 
     def to_incidences(self) -> pa.Table:
@@ -145,7 +145,7 @@ class Hypergraph:
     @overload
     def to_hif(self, path: str | os.PathLike[str]) -> None: ...
     def to_hif(self, path: str | os.PathLike[str] | None = None) -> dict[str, Any] | None:
-        """Write HIF to a file here or a URL, with gzip for ".gz". Without one, return the document."""
+        """Write HIF to a local file or a URL, with gzip for ".gz". Without a path, return the document."""
         content = self._stored.call("to_hif", hif.written)
         if path is None:
             return dict(json.loads(content))
@@ -195,7 +195,7 @@ class Hypergraph:
     # Walks along s-adjacent edges.
 
     def components(self, s: int = 1, *, of: Kind = "edges") -> Result:
-        """`component`: that of each edge in the line graph, a number from 0, the largest.
+        """Each edge's `component` in the line graph, numbered from 0 for the largest.
 
         An edge with fewer than `s` nodes is a component of its own. The line graph is not stored.
         """
@@ -213,14 +213,14 @@ class Hypergraph:
         normalized: bool = True,
         progress: bool | None = None,
     ) -> Result:
-        """`betweenness`: that of `Graph.betweenness` in the whole line graph."""
+        """Each edge's `betweenness` in the whole line graph; see `Graph.betweenness`."""
         graph = self.line_graph(s, of=of, progress=progress)
         return graph.betweenness(samples=samples, seed=seed, normalized=normalized, progress=progress)
 
     def closeness(
         self, s: int = 1, *, of: Kind = "edges", harmonic: bool = False, progress: bool | None = None
     ) -> Result:
-        """`closeness`: that of `Graph.closeness` in the whole line graph."""
+        """Each edge's `closeness` in the whole line graph; see `Graph.closeness`."""
         return self.line_graph(s, of=of, progress=progress).closeness(harmonic=harmonic, progress=progress)
 
 
@@ -257,7 +257,7 @@ def read_hif(
 ) -> Hypergraph:
     """The hypergraph in a file of the Hypergraph Interchange Format, or in such a document as a dict.
 
-    The file may be compressed, and be here, on workers or at a URL. A task reads it. Ids are
+    The file may be compressed, and be local, on workers or at a URL. A task reads it. Ids are
     integers or texts, and 1 is not "1". `client` is as in `from_edges`.
 
     Raises:
@@ -290,10 +290,11 @@ def from_incidences(
     Args:
         incidences: a table of pandas, Polars or Arrow; a dict of columns; an iterable of `(edge, node)`; or
             the path of a table in text, Parquet, xlsx or zip.
-        edge: the column of the edges, by name or by position from 0. Default: the one that is called so.
-        node: likewise.
-        weight: likewise, or False for none.
-        direction: likewise, or False for none. It has "head" or "tail", and makes the hypergraph directed.
+        edge: the column of the edges, by name or by position from 0. Default: a name like "edge".
+        node: the column of the nodes. Default: a name like "node".
+        weight: the column of the weights, or False for none. Default: a name like "weight".
+        direction: a column of "head" or "tail", which makes the hypergraph directed, or False for none.
+            Default: a name like "direction".
         attributes: the further columns to keep. Default: all that have a name.
         client: as in `from_edges`.
         options: for a text file, those of `read`: `header`, `delimiter`, `comments`, `skip`, `quotes`,

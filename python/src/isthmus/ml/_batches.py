@@ -49,21 +49,22 @@ def map_batches(
     actors: int | None = None,
     client: Client | TaskView | None = None,
 ) -> Generator[Any]:
-    """Build `model(*args, **kwargs)` once per actor, call it for each batch, and yield the results in order.
+    """Apply a model to batches of items on several actors, and yield the results in order.
 
-    The actors start with the first result that is asked for, and end with the iterator.
+    Each actor builds `model(*args, **kwargs)` once. The actors start when the first result is requested, and
+    end with the iterator.
 
     Args:
         model: a class, or a function that returns the model.
         items: the input, which may be endless. It is read a limited way ahead of the results.
-        batch_size: the items in a batch. Arrays, tensors, data frames and Arrow tables are sliced, and other
-            items are gathered in lists. By default, each item is a batch already.
-        args: arguments of `model`. They are sent once, and may be futures.
-        kwargs: its keyword arguments.
-        method: the method that gets a batch. By default, the model itself is called.
-        actors: the most actors. By default, one per slot; if the scheduler is reached over TCP, one per
-            worker. Those that get no resources are not waited for.
-        client: a client, or a view with options such as `resources`. By default, the current client.
+        batch_size: the number of items per call. Arrays, tensors, data frames and Arrow tables are sliced,
+            and other items are gathered in lists. By default, each item is passed to the model as it is.
+        args: the arguments of `model`. They are sent once, and may be futures.
+        kwargs: the keyword arguments of `model`.
+        method: the method to call with each batch of items. By default, the model itself is called.
+        actors: the maximum number of actors. Default: one per slot, or one per worker if the slots are not
+            known. The work does not wait for actors that get no resources.
+        client: a client, or a view with options such as `resources`. Default: the current client.
     """
     if isinstance(args, (str, bytes)) or not isinstance(args, Sequence):
         raise TypeError(f"args is a tuple of arguments for the model, such as args=(path,), not {args!r}")

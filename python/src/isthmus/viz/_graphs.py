@@ -199,15 +199,16 @@ def graph(
             table with the column `id`. A frame of pandas may have the ids as its index.
         of: for a hypergraph: whether ids in `color` and `details` are those of its "nodes" or its "edges".
             It is needed only if they could be either.
-        seed: of the layout, if there are no `positions`.
+        seed: the seed of the layout, if there are no `positions`.
         cmap: for numbers: the name of a colour map, or a list of colours.
         colors: for categories: a dict from them to colours, or a list of colours, which is repeated.
         scale: "linear", "log" or "equalized". Default: "equalized", but "linear" with `span`.
         span: the numbers at the two ends of the scale.
-        opacity: of the nodes, from 0 to 1.
-        edge_opacity: of the edges. With 0, they are left out.
-        radius: of a node, in pixels. By default, sparse nodes are drawn larger. With `size`, of the largest.
-        legend: its title, or False for none.
+        opacity: the opacity of the nodes, from 0 to 1.
+        edge_opacity: the opacity of the edges. With 0, they are left out.
+        radius: the radius of a node in pixels, or with `size` of the largest node. By default, sparse nodes
+            are drawn larger.
+        legend: the title of the legend, or False for no legend.
         background: a colour, or None for a transparent one.
 
     Raises:

@@ -101,21 +101,21 @@ def points(data: Any, x: Column = "x", y: Column = "y", **options: Unpack[Option
         data: a table of pandas, Polars, Arrow or Dask; a dict of columns; the path, folder or pattern of
             Parquet files; a future of a table; or a list of any of those.
         x: the name of a column of numbers or dates.
-        y: likewise.
+        y: the column for the vertical axis, given like `x`.
         by: a column of categories. A pixel mixes their colours, and is more opaque the more points it has.
         sum: a column whose sum in each pixel is shown. Without `by`, `sum` and `mean`, points are counted.
         mean: a column whose mean in each pixel is shown.
         cmap: the name of a colour map of the package cmap, such as "viridis", or a list of colours.
         colors: for `by`: a dict from categories to colours, or a list in the order of the categories.
-        scale: "linear", "log", or "equalized", which gives each colour to as many pixels. The default is
+        scale: "linear", "log", or "equalized", which gives each colour an equal area. The default is
             "equalized", but "linear" for a mean or with `span`.
         span: the values at the two ends of the scale. Default: the lowest and the highest in the picture.
         opacity: from 0 to 1.
-        radius: of a point, in pixels; 0 is one pixel. By default, sparse points are drawn larger.
-        legend: its title, or False for none.
+        radius: the radius of a point in pixels; 0 is one pixel. By default, sparse points are drawn larger.
+        legend: the title of the legend, or False for no legend.
         background: a colour, or None for a transparent one. The default colours adapt to it.
         x_range: the lowest and the highest x that is shown. None, also for one end, is all of the data.
-        y_range: likewise.
+        y_range: the same for y.
         same_units: whether a unit is as long along x as along y. Default: if their ranges are similar.
         ids: a column that a map writes beside single points.
         details: the columns that a click on a map shows. Default: all; of a lazy frame, those named here.
@@ -138,6 +138,6 @@ def lines(
 ) -> Scene:
     """A scene with a straight line for each row, from (`x0`, `y0`) to (`x1`, `y1`).
 
-    A line counts once in each pixel that it takes. The data and the options are those of `points`.
+    A line counts once in each pixel that it crosses. The data and the options are those of `points`.
     """
     return _scene("lines", data, (x0, y0, x1, y1), options)

@@ -72,9 +72,9 @@ def within(bounds: Bounds, x_range: Any, y_range: Any, times: Times = (None, Non
 
 
 class Scene:
-    """Layers of points and lines, from `points`, `lines` or `graph`. `below + above` has those of both.
+    """Layers of points and lines, from `points`, `lines` or `graph`. `below + above` stacks two scenes.
 
-    A scene keeps its data where it is, and counts it anew for each picture.
+    A scene leaves its data where it is, and aggregates it again for each picture.
     """
 
     def __init__(
@@ -86,12 +86,12 @@ class Scene:
         *,
         same_units: bool | None = None,
     ) -> None:
-        #: In the order in which they are drawn.
+        #: The layers, in the order in which they are drawn.
         self.layers = tuple(layers)
         #: The client whose cluster has the data. None if that is all in this process.
         self.client = None if client is None else client.client
         self._cluster = client
-        #: As RGBA bytes.
+        #: The background colour, as RGBA bytes.
         self.background = _colors.color_of(background, "background")
         self._given = bounds, background, same_units
         self._times = first(one.times[0] for one in layers), first(one.times[1] for one in layers)
@@ -170,8 +170,8 @@ class Scene:
             width: the number of cells along x.
             height: the number of cells along y.
             x_range: the lowest and the highest x, which both count. Default: those of `bounds`.
-            y_range: likewise.
-            layer: which one, if there are several. Default: the top one.
+            y_range: the same for y.
+            layer: the index of the layer. Default: the top layer.
         """
         width, height = _side("width", width), _side("height", height)
         if not -len(self.layers) <= operator.index(layer) < len(self.layers):
@@ -210,9 +210,9 @@ class Scene:
             height: in pixels. Default: what suits the width.
             x_range: the x at the left and the right edge. Default: all of the data.
             y_range: the y at the bottom and the top.
-            legend: it lies in an empty corner, or else beside the data, which is then drawn smaller. Data
-                with a range makes room only for "beside" or `axes`. With False, it is left out. So it is if
-                the picture is too small for it.
+            legend: True puts the legend in an empty corner, or else beside the data, which is then drawn
+                smaller. If a range is given, the data shrinks only with "beside" or `axes`. The legend is
+                left out with False, or if the picture is too small.
             axes: True, or the titles of x and y. They lie within the width and the height.
         """
         frame, width, height = self._view(width, height, x_range, y_range)
@@ -233,7 +233,7 @@ class Scene:
         legend: bool | Literal["beside"] = True,
         axes: bool | tuple[str, str] = False,
     ) -> None:
-        """Write `image` to a file here or a URL, which ends with .png, .webp, .jpg, .tiff or .pdf."""
+        """Write `image` to a local file or a URL, which ends with .png, .webp, .jpg, .tiff or .pdf."""
         name = text_of(path)
         path = Path(shown(name)).expanduser()
         if path.suffix.lower() not in {".png", ".webp", ".jpg", ".jpeg", ".tif", ".tiff", ".pdf"}:
@@ -277,7 +277,7 @@ class Scene:
         This returns when the page is ready. A notebook shows the result; a script calls its `wait`.
 
         Args:
-            port: on 127.0.0.1. Default: any free one. A map that was given the same port is closed.
+            port: the port on 127.0.0.1. Default: any free port. An earlier map with this port is closed.
             title: the heading of the page.
             rows: with False, points have no ids, and a click shows only x and y. That saves memory.
         """
@@ -296,7 +296,7 @@ class Scene:
         """Write tiles and a page that need no cluster and no server. Returns the path of the page.
 
         Args:
-            folder: a new or empty one, or that of an earlier export, which is replaced.
+            folder: a new or empty folder, or the folder of an earlier export, which is replaced.
             levels: how many levels to zoom through, from 1 to 9. Default: 6, which ends at 8,192 pixels.
             title: the heading of the page.
             rows: with False, the files have no ids and no rows, but only pictures.

@@ -8,9 +8,10 @@ from ...errors import IsthmusError
 
 
 class GraphFileError(IsthmusError, ValueError):
-    """A file is damaged, or it could mean several graphs.
+    """A graph file is damaged or ambiguous.
 
-    `line` counts from 1. It is the row in a Parquet file, and None if the whole file is concerned.
+    `path` names the file, and `cause` the problem. `line` counts from 1; it is the row in a Parquet file, and
+    None if the problem concerns the whole file.
     """
 
     def __init__(self, path: str, line: int | None, cause: str, unit: str = "line") -> None:

@@ -153,9 +153,9 @@ def from_edges(
     repeats: Repeats | None = None,
     client: AnyClient | None = None,
 ) -> Graph:
-    """The graph with these edges. Its ids are all integers or all texts.
+    """Build a graph from edges in memory. The node ids must be all integers or all strings.
 
-    `Graph.notes` names what was not used. What may change results is also a `GraphInputWarning`.
+    `Graph.notes` lists unused input. Anything that may change results also issues a `GraphInputWarning`.
 
     Args:
         edges: a table of pandas, Polars or Arrow; a dict of columns; a NumPy array with a row for each edge;
@@ -163,7 +163,7 @@ def from_edges(
             `(source, target)`, `(source, target, weight)` or `(source, target, {name: value})`.
         source: the column of the sources, by name or by position from 0. It is not needed if there are only
             two columns beside the weights, or if they have names such as "source" and "target".
-        target: likewise.
+        target: the column of the targets, given like `source`.
         weight: the column of the weights, or False for none. Default: a column that is called "weight", or
             the last of three columns without names.
         directed: with False, an edge and its reverse are the same.

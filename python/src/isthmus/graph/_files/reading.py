@@ -84,19 +84,19 @@ def read(
     progress: bool | None = None,
     client: AnyClient | None = None,
 ) -> Graph:
-    """The graph in a table, a matrix or a format for graphs, which may be compressed or in a zip archive.
+    """Read a graph from an edge table, a matrix or a graph format, which may be compressed or zipped.
 
-    Most files need no other argument. If one can be read in two ways, the error names the argument to give.
-    `Graph.notes` names what was not used. What may change results is also a `GraphInputWarning`.
+    Most files need no other argument. If a file is ambiguous, the error names the argument to give.
+    `Graph.notes` lists unused input. Anything that may change results also issues a `GraphInputWarning`.
 
     Args:
         paths: a file, a folder, a pattern such as "part-*.csv", or a list of these. "book.xlsx/Edges" is a
-            sheet, and "data.zip/edges.csv" a member. Each may be here, on workers, or a URL.
+            sheet, and "data.zip/edges.csv" a member. Each may be local, on workers, or a URL.
         source: the column of the sources, by name or by position from 0.
-        target: likewise.
+        target: the column of the targets, given like `source`.
         weight: the column of the weights, or False for none. Default: what the format says, a column that
             is called "weight", or the last of three unnamed columns if it has fractions.
-        directed: default: what the file says, or else True.
+        directed: whether edges have a direction. Default: what the file says, or else True.
         nodes: further ids, for nodes without edges; or a table of nodes, whose columns become attributes.
             Both may be a file.
         node_id: the column of that table with the ids. Default: "id", or the one with the ids of the edges.
@@ -109,11 +109,11 @@ def read(
         comments: the text with which comment lines begin, or "" if there are none.
         skip: the number of lines to leave out at the top.
         quotes: False if `"` is an ordinary character.
-        decimal: "." or ",", in weights.
-        encoding: default: what a byte order mark says, or else UTF-8.
+        decimal: the decimal separator of weights, "." or ",".
+        encoding: the text encoding. Default: what a byte order mark says, or else UTF-8.
         ids: "text" keeps all ids as texts; "integer" reads `007` and `7.0` as 7, and refuses other texts.
             Default: integers, if all ids are spelled as such.
-        max_declared: a file may declare so many nodes, or rows of Parquet, however small it is.
+        max_declared: the number of nodes or Parquet rows that even a very small file may declare.
         progress: True for a bar, False for none. By default, long work has one in terminals and notebooks.
         client: a client or a view. Default: the current client, or else an embedded cluster.
 

@@ -36,7 +36,7 @@ def from_networkx(
     Args:
         graph: a `Graph`, `DiGraph`, `MultiGraph` or `MultiDiGraph` of networkx.
         weight: the attribute with the weights, or None. If some edges have it, the others have the weight 1.
-            Edges keep no other. If none has it, any name but the default raises `ValueError`.
+            Other edge attributes are dropped. If no edge has it, a non-default name raises `ValueError`.
         repeats: what parallel edges with different weights become: "sum", "min", "max", "first" or "last".
         client: the client whose cluster keeps the graph. Default: the current one.
     """

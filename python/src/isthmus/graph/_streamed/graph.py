@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 
 
 class StreamedGraph:
-    """A graph from `scan`. Its edges lie on the disks of the object stores, and pass through their memory.
+    """A graph from `scan`, whose edges stay on the disks of the object stores and are read in blocks.
 
-    The methods have the arguments and the results of those of `Graph`.
+    The methods have the same arguments and results as in `Graph`.
     """
 
     def __init__(
@@ -57,7 +57,7 @@ class StreamedGraph:
         self.weighted = weighted
         #: The size of the edges in the object stores.
         self.nbytes: int = nbytes
-        #: What its reader has not used, or has doubts about.
+        #: Notes on input that was ignored or looked doubtful.
         self.notes: tuple[str, ...] = ()
         self._ids, self._stripes = ids, stripes
 
@@ -113,7 +113,7 @@ class StreamedGraph:
     def degrees(
         self, direction: Direction = "all", *, weighted: bool = False, progress: bool | None = None
     ) -> Result:
-        """`degree`: the number of edges that go "out", "in", or "all"; or the sum of their weights."""
+        """Each node's `degree`: the number or total weight of its "out", "in" or "all" edges."""
         checks.choice("direction", direction, "out", "in", "all")
         sides = ["out", "in"] if direction == "all" and self.directed else [direction]
         weighted = checks.flag("weighted", weighted)
@@ -123,7 +123,7 @@ class StreamedGraph:
         return self._result("degree", sum(sums[1:], sums[0]))
 
     def components(self, *, progress: bool | None = None) -> Result:
-        """`component`: a number from 0, the largest. Directions are ignored."""
+        """Each node's `component`, numbered from 0 for the largest. Directions are ignored."""
         forest = self._folded(
             "components", steps.add_joins, np.arange(self.node_count, dtype=np.int32), progress
         )
@@ -141,7 +141,7 @@ class StreamedGraph:
         iterations: int = 1000,
         progress: bool | None = None,
     ) -> Result:
-        """`pagerank`, with the sum 1. Each iteration reads all edges once."""
+        """Each node's `pagerank`; the ranks add up to 1. Each iteration reads all edges once."""
         damping, tolerance = checks.number("damping", damping, 1), checks.number("tolerance", tolerance)
         iterations, weighted = checks.integer("iterations", iterations, 1), checks.flag("weighted", weighted)
         restarts: Any = None

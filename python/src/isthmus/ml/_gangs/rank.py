@@ -48,11 +48,13 @@ class Rank:
         own: bytes | None,
         unreached: dict[int, str] | None = None,
     ) -> None:
-        #: Its number, from 0, and the number of ranks. Ranks on one machine have consecutive numbers.
+        #: The number of this rank, from 0. Ranks on one machine have consecutive numbers.
         self.index: int = place.number
+        #: The number of ranks in the gang.
         self.size: int = place.size
-        #: The same among the ranks on its machine.
+        #: The number of this rank among the ranks on its machine.
         self.local_index: int = place.local_index
+        #: The number of ranks on this machine.
         self.local_size: int = place.local_size
         #: The address of rank 0.
         self.host: str = place.host
@@ -75,11 +77,11 @@ class Rank:
         self._shared = data
 
     def load(self, default: Any = None) -> Any:
-        """The last state of `save` from before this attempt, or from this rank since; else `default`."""
+        """The last checkpoint that `save` stored in an earlier attempt or in this rank; else `default`."""
         return default if self._shared is None else pickle.loads(self._shared)
 
     def save_own(self, state: object) -> None:
-        """Save this rank's part of a checkpoint, which counts once all ranks have. Waits for them."""
+        """Save this rank's part of a checkpoint, and wait for the other ranks to complete it."""
         data = _packed(state)
         self._ask("save_own", data)
         self._own = data
@@ -89,11 +91,11 @@ class Rank:
         return default if self._own is None else pickle.loads(self._own)
 
     def barrier(self) -> None:
-        """Wait until all ranks are here."""
+        """Wait until all ranks have called `barrier`."""
         self._ask("barrier", b"")
 
     def exchange(self, value: T) -> list[T]:
-        """The values of all ranks, in their order. They pass through the client, so keep them small."""
+        """Share a value and return all ranks' values in order. Keep them small: the client relays them."""
         return [pickle.loads(data) for data in self._ask("exchange", _packed(value))]
 
     @contextmanager

@@ -16,12 +16,13 @@ if TYPE_CHECKING:
 def joblib(
     client: Client | TaskView | None = None, *, slots: int | None = None, **config: Any
 ) -> Generator[None]:
-    """Run the `joblib.Parallel` calls of this thread, such as those of scikit-learn, on a cluster.
+    """A context manager that runs this thread's `joblib.Parallel` calls, as in scikit-learn, on a cluster.
 
-    `client` is a client or a view with options; by default, the current client. `slots` is what `n_jobs=-1`
-    stands for. By default it is the slots of the cluster; if its scheduler is elsewhere, it is estimated as
-    its workers times the cores of this machine. `config` is passed to `joblib.parallel_config`, for example
-    `n_jobs=-1` for calls that give none.
+    Args:
+        client: a client, or a view with options. Default: the current client.
+        slots: the number that `n_jobs=-1` stands for. Default: the slots of the cluster. If they are not
+            known, the estimate is the number of workers times the cores of this machine.
+        config: passed to `joblib.parallel_config`, for example `n_jobs=-1` for calls that do not set it.
     """
     oldest.require("joblib")
     try:

@@ -32,14 +32,16 @@ def optimize(
     gc_after_trial: bool = False,
     show_progress_bar: bool = False,
 ) -> None:
-    """Like `study.optimize`, but each trial is a task. The study needs no database.
+    """Like Optuna's `study.optimize`, but each trial is a task. The study needs no database.
 
-    `client` is a client or a view with options; by default, the current client. `n_jobs` trials run at once.
-    -1 stands for the slots of the cluster; if its scheduler is elsewhere, they are estimated as its workers
-    times the cores of this machine. The sampler, the pruner and the callbacks run in this process.
+    The sampler, the pruner and the callbacks run in this process. A trial whose executor or worker is lost
+    runs again with the same parameters. If its task is lost permanently, the trial fails and the study
+    continues. No trial is left running when this function returns or raises.
 
-    A trial whose executor or worker is lost runs again with the same parameters. If its task is lost for
-    good, the trial fails and the study goes on. No trial is left running when this returns or raises.
+    Args:
+        n_jobs: how many trials run at once. -1 stands for the slots of the cluster. If they are not known,
+            the estimate is the number of workers times the cores of this machine.
+        client: a client, or a view with options for each trial. Default: the current client.
     """
     oldest.require("optuna")
     try:

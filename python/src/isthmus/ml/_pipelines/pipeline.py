@@ -61,6 +61,7 @@ class Pipeline:
             raise ValueError("a pipeline needs the path of a directory, not an empty text")
         name = text_of(directory)
         self._mirror = Mirror(name) if is_url(name) else None
+        #: The local directory that holds the records of the runs.
         self.directory: Path = self._mirror.directory if self._mirror else Path(name).expanduser().absolute()
         results = joined(name, "results") if self._mirror else self.directory / "results"
         self._defaults = dict(parameters or {})
@@ -80,10 +81,10 @@ class Pipeline:
         run. The function may also be `swift(name)` or `command(...)`.
 
         Args:
-            name: the name of the step. Default: that of the function.
+            name: the name of the step. Default: the name of the function.
             inputs: the names of the steps and parameters that the function takes by position. A dict gives
                 other names for some of a Python function's parameters.
-            metrics: the value is a number, or a dict whose numbers the run records.
+            metrics: whether the run records the step's value, a number or a dict of numbers, as metrics.
             files: files, folders, patterns or URLs; the step is computed again when they change.
             version: the step is computed again when this changes. A command needs this, or its program in
                 `files`. For a Swift function, either counts in place of the executable that runs it.

@@ -25,7 +25,7 @@ _LOCK: Final = "lock"
 
 @dataclass
 class StepRecord:
-    """What a run has done with one step."""
+    """The record of one step in `Run.steps`, with its `name`, `backend`, `task_id` and `metrics`."""
 
     name: str
     inputs: list[str]

@@ -17,7 +17,7 @@ from .table import Table, shown
 
 
 class Run:
-    """What a run of a `Pipeline` was given and what it did. `run["train"]` is the value of a step.
+    """The record of one run of a `Pipeline`. `run["train"]` is the value of the step "train".
 
     It prints as a table, and a notebook shows its graph too.
     """
@@ -27,16 +27,17 @@ class Run:
         self._futures = futures
         #: Counts the runs in the pipeline's directory, from 1.
         self.number: int = record.number
-        #: Has the files `run.json`, `table.txt` and `graph.svg`.
+        #: The folder with the files `run.json`, `table.txt` and `graph.svg`.
         self.folder: Path = folder
         #: "finished", "failed", "interrupted", "killed", or "running" in another thread or process.
         self.status: str = record.status
+        #: When the run started.
         self.started: datetime = datetime.fromisoformat(record.started)
-        #: From its start to its end, or to the last thing that it recorded.
+        #: The time from the start to the end of the run, or to its last recorded event.
         self.seconds: float = record.seconds
-        #: With the defaults that were used. Large values, and those that JSON lacks, are described in words.
+        #: The parameters, including defaults. A description replaces a value that is large or not JSON.
         self.parameters: dict[str, Any] = record.parameters
-        #: By name, each after its inputs.
+        #: The record of each step by name, in dependency order.
         self.steps: dict[str, StepRecord] = {step.name: step for step in record.steps}
 
     @property
