@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import re
 from pathlib import Path
 from typing import get_type_hints
@@ -10,7 +11,7 @@ import isthmus
 from isthmus.options import Options, TaskOptions
 
 ROOT = Path(__file__).resolve().parents[2]
-REFERENCE = ROOT / "docs/reference/options.md"
+REFERENCE = ROOT / "docs/api/options.md"
 (SWIFT_OPTIONS,) = (ROOT / "Sources/Libraries/Isthmus").rglob("TaskOptions.swift")
 RESOURCE = "resource.NAME"
 #: These are in docs/internals/shared-executors.md, and no user gives them as options.
@@ -81,10 +82,8 @@ def test_the_swift_client_writes_all_options() -> None:
 
 
 def test_all_options_are_documented_for_python() -> None:
-    page = REFERENCE.read_text().split("\n## Task options\n")[1].split("\n## ")[0]
-    for name in get_type_hints(Options):
-        assert f"`{name}" in page, name
-        assert re.search(rf"\b{name}: ", isthmus.Client.options.__doc__ or ""), name
+    documented = re.findall(r"^    (\w+): ", inspect.getdoc(isthmus.Client.options) or "", re.MULTILINE)
+    assert sorted(documented) == sorted(get_type_hints(Options))
 
 
 def test_all_options_are_documented_for_swift() -> None:

@@ -1,4 +1,4 @@
-"""Generates docs/reference/parity.md from `rows.py`, and checks that it is complete.
+"""Generates docs/api/parity.md from `rows.py`, and checks that it is complete.
 
 Run it as `python dev/parity/table.py`.
 """
@@ -19,11 +19,11 @@ from rows import ROWS
 if TYPE_CHECKING:
     from row import Row
 
-PAGE = ROOT / "docs" / "reference" / "parity.md"
+PAGE = ROOT / "docs" / "api" / "parity.md"
 
 _OPENING = (
-    "# The two clients, side by side\n\n"
-    "Both clients have the same features. If a feature exists in only one of them, the last column gives the "
+    "# Python and Swift names\n\n"
+    "Each row names a feature in both clients. If only one client has the feature, the last column gives the "
     "reason. `dev/parity/table.py` generates this page from the source code of both clients and from "
     "`dev/parity/rows.py`. A test fails if a public name of a client is not in any row.\n"
 )
@@ -61,10 +61,10 @@ def problems() -> list[str]:
 
 
 def page() -> str:
-    """The content of docs/reference/parity.md."""
+    """The content of docs/api/parity.md."""
     lines = [_OPENING]
     for heading, rows in ROWS.items():
-        lines += [f"## {heading}", "", "| | Python | Swift | |", "|---|---|---|---|"]
+        lines += [f"## {heading}", "", "| feature | Python | Swift | note |", "|---|---|---|---|"]
         lines += [_line(row) for row in rows]
         lines.append("")
     return "\n".join(lines).rstrip() + "\n"
