@@ -56,7 +56,7 @@ def names_in(value):
 
 def documented(command):
     """The names in a command's row of the reference."""
-    page = (ROOT / "docs/reference/json.md").read_text()
+    page = (ROOT / "docs/reference/views.md").read_text()
     return set(re.findall(r"`(\w+)`", page.split(f"| `{command}` |")[1].split("\n")[0])) - {"results"}
 
 
