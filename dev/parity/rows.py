@@ -252,6 +252,13 @@ ROWS: dict[str, list[Row]] = {
         Row("attempt, worker, times, details", "Outcome.*", "", "Swift: properties of `TaskOutcome`"),
         Row("output", "Future.output; output; Output*", "RemoteTask.output; TaskOutput*"),
         Row("id for `isthmus explain`", "Future.task_id", "RemoteTask.id"),
+        Row("call stack of a running task", "Future.stack", "RemoteTask.stack"),
+        Row(
+            "running a failed call in the own process",
+            "Future.replay; CannotReplay",
+            "",
+            "A Swift program has no Python in its own process",
+        ),
         Row(
             "cancelling",
             "Future.cancel; Future.cancel(running)",

@@ -18,7 +18,8 @@ from ._base.persisted import futures_of
 from ._base.threaded import call_in_loop
 from ._completion import replaced
 from ._ledger import lacks_value
-from .future import Future, Owner
+from ._future_owner import Owner
+from .future import Future
 
 if TYPE_CHECKING:
     from ._signatures.argument_types import DaskCollection

@@ -24,6 +24,7 @@ from ._base import limits
 from ._base.interrupts import TasksByCell
 from ._base.locks import plain_lock, reentrant_lock
 from ._outcomes import RawOutcome, choices, status
+from ._pickling.kept import KeptCalls
 from ._protocol import wire
 from ._protocol.direct import DirectAnswers, Unanswered
 from ._protocol.flow import Credit, Uploads
@@ -88,6 +89,8 @@ class Entry(_BaseFuture[T]):
     _stage: int
     _state: str
     _watchers: Watchers | None
+    #: The function and the arguments of a failed task. It is no slot, so that other futures do not grow.
+    _call: tuple[Any, Any] | None = None
 
     def _watch(self) -> Watchers:
         watchers = self._watchers
@@ -142,7 +145,25 @@ def fail(entry: Entry[Any], error: BaseException) -> Callbacks:
     if entry._stage == UNFETCHED:
         return settle(entry, entry._head, error, EXCEPTION, None)
     state = CANCELLED_AND_NOTIFIED if isinstance(error, CancelledError) else FINISHED
+    keep_call(entry, state)
     return settle(entry, None, error, EXCEPTION, state)
+
+
+def keep_call(entry: Entry[Any], state: str) -> None:
+    """Save the call of a task that is about to end without a value, unless it is cancelled while it waits."""
+    if entry._stage == NOTHING and entry.sequence and (state == FINISHED or entry._state == RUNNING):
+        entry._call = entry._head, entry._data
+
+
+def failed_call(entry: Entry[Any]) -> tuple[Any, Any] | None:
+    """What `keep_call` has saved."""
+    return entry._call
+
+
+def undecoded(entry: Entry[Any]) -> bytes | RawOutcome | None:
+    """The outcome as it has arrived; None if it has not, or was decoded."""
+    with outcome_lock:
+        return entry._data if entry._stage in (PICKLED, RAW) else None
 
 
 def sleep_until_done(entry: Entry[Any], is_done: Callable[[], bool], seconds: float) -> None:
@@ -235,7 +256,7 @@ class Ledger:
     __slots__ = (
         "_released_at", "accepted", "attached", "backends", "call_back", "calls", "cells", "credit",
         "detached", "direct", "engines", "failures", "functions_lock", "given_up", "has_failed",
-        "has_unfetched", "hosts", "inner", "labels_tasks", "lacking_task", "last_call", "lead_lock",
+        "has_unfetched", "hosts", "inner", "kept", "labels_tasks", "lacking_task", "last_call", "lead_lock",
         "leaves_tasks", "link_lock", "noted_choices", "outbox_lock", "questions", "refusal", "released",
         "releases_large", "reports", "requests", "returns", "sequence", "services", "session", "ships_code",
         "table", "unanswered", "uploads",
@@ -312,6 +333,7 @@ class Ledger:
         #: Whether tasks go on after the goodbye, so that it must not overtake their cancellations.
         self.leaves_tasks = False
         self.uploads = Uploads()
+        self.kept = KeptCalls()
         #: Sequence numbers of futures that no longer exist. `Future.__del__` adds them, in any thread.
         self.released: deque[int] = deque()
         #: Whether one of them has a large value.

@@ -23,7 +23,7 @@ from ._engine.subtasks import running_attempt
 from ._ledger import set_label
 from ._link.option_sets import OptionSet, option_set, with_name
 from ._link.swift_definitions import swift_number
-from ._pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part, wrapped
+from ._pickling.diagnosis import is_out_of_stack, not_serializable, pack_function, too_large_part, wrapped
 from ._pickling.function_cache import FunctionCache
 from ._pickling.handles import HandleError
 from ._pickling.packing import (
@@ -43,7 +43,7 @@ from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
 from ._task import TaskFunction
 from ._ties.values import submit_tied
 from ._transport import memory, segments
-from .errors import LimitExceeded, pickling_error
+from .errors import LimitExceeded
 from .future import Future, failed, set_limits
 from .options import SwiftFunction, TaskOptions
 
@@ -167,6 +167,10 @@ class Submitter:
                 return calls.submit(number, options, wire.KIND_PYTHON, wire.PICKLE, data, dependencies)
             size = count + _HEAD + 8 * links
             outbox, ledger = self._outbox, self._ledger
+            kept: Any = "detached" if ledger.detached else data
+            if dependencies:
+                find = ledger.kept.inputs.get
+                kept = (kept, find(dependencies[0])) if links == 1 else (kept, *map(find, dependencies))
             credit = ledger.credit
             if (
                 ledger.sequence >= credit.granted_tasks
@@ -178,7 +182,7 @@ class Submitter:
             with self._outbox_lock:
                 if ledger.refusal is not None or number not in outbox.defined:
                     self._check(number)
-                future = Future(engine, size)
+                future = Future(engine, size, ledger.kept.functions[number], kept)
                 while not future.sequence:
                     sequence = ledger.sequence + 1
                     try:
@@ -296,6 +300,11 @@ class Submitter:
                 self.engine.wait_for_credit(size, late)
             data = self._snapshot(arguments.data)
             upload = (data, *arguments.buffers) if count > ledger.uploads.above else ()
+            # A late task is a part of `map`, whose futures the program never gets.
+            if options.callee or late or ledger.detached or kind != wire.KIND_PYTHON or flags:
+                kept = "actor" if options.callee else "internal"
+            else:
+                kept = ledger.kept.call(data, arguments.buffers, dependencies)
             attachments: list[wire.Bytes]
             if upload:
                 flags |= wire.IS_UPLOADED
@@ -306,7 +315,7 @@ class Submitter:
                 ledger.cells.note(ledger.sequence)
             with self._outbox_lock:
                 self._check(number, late)
-                future = Future(self.engine, size)
+                future = Future(self.engine, size, ledger.kept.functions[number], kept)
                 parent = self._parent()
                 while not future.sequence:
                     sequence = ledger.sequence + 1
@@ -397,18 +406,7 @@ class Submitter:
 
     def define_value(self, value: Any) -> int:
         """Define a callable with the values that it captures at this moment, and return its number."""
-        try:
-            packed = pack(self.engine, value)
-            if packed.size > limits.PAYLOAD_BYTES_MAX:
-                raise LimitExceeded(too_large(packed.size), packed.size)
-        except LimitExceeded as error:
-            raise LimitExceeded(f"{error}{too_large_part(self.engine, value, (), {})}", error.size) from None
-        except Exception as error:
-            raise_if_from_handler(error)
-            raise not_serializable(self.engine, error, value, (), {}) from pickling_error(error)
-        if packed.dependencies:
-            raise TypeError("a mapped function cannot contain a future: pass the future as an argument")
-        return self._define_packed(packed)
+        return self._define_packed(pack_function(self.engine, value))
 
     def _define_packed(self, packed: Packed) -> int:
         with self._outbox_lock:

@@ -225,6 +225,10 @@ class DeadlineExceeded(TaskTimeout):
     """The task did not end within its option `deadline`, counted from `submit`."""
 
 
+class CannotReplay(IsthmusError):
+    """`Future.replay` cannot run the call in this process. The message says why, and what to do instead."""
+
+
 def pickling_error(error: BaseException) -> PicklingError:
     """Convert `error` to a `PicklingError`, with `error` as its cause if it has another type."""
     if isinstance(error, PicklingError) and not isinstance(error, NotSerializable):

@@ -7,24 +7,23 @@ outcome is decoded when it is read.
 
 from __future__ import annotations
 
-import logging
 import pickle
 import sys
 import threading
 import time
-from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import InvalidStateError
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, PENDING, RUNNING
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from isthmus_bridge.dependencies import dependency
 
 from . import _outcomes as outcomes
 from ._awaiting import ASYNCIO, await_value, blocked_on, goes_on
 from ._base.durations import Duration, in_seconds
-from ._base.limits import INLINE_BYTES_MAX
+from ._base.limits import INLINE_BYTES_MAX, REPLAY_FREE_BYTES_MAX
+from ._future_owner import Awaited, Owner, debugging, run_callbacks
 from ._hyperlink import html_table
 from ._ledger import (
     EXCEPTION,
@@ -34,7 +33,6 @@ from ._ledger import (
     UNFETCHED,
     VALUE,
     Entry,
-    Ledger,
     awaiting_values,
     fail,
     has_failed,
@@ -42,14 +40,10 @@ from ._ledger import (
     outcome_lock,
 )
 from ._pickling import packing as pickling
+from ._pickling.kept import Input
 from ._protocol import wire
 
-if TYPE_CHECKING:
-    import asyncio
-
 T = TypeVar("T")
-
-_logger = logging.getLogger("isthmus")
 
 _loads = pickle.loads
 #: For `wait` and `as_completed` of concurrent.futures. This package uses the lock directly, because an
@@ -57,66 +51,23 @@ _loads = pickle.loads
 _condition = threading.Condition(outcome_lock)
 
 
-class Awaited(Protocol):
-    """Something that a thread can wait for while it drives the link."""
-
-    def done(self) -> bool:
-        """Whether the wait is over."""
-
-
-class AsyncWait(Protocol):
-    """An `await` of a future inside a task."""
-
-    def end(self) -> None:
-        """The `await` has ended."""
-
-
-class Owner(pickling.PickleOwner, Protocol):
-    """The interface that a future needs from its client."""
-
-    session_id: int
-    ledger: Ledger
-    #: The same object as in the ledger.
-    released: deque[int]
-
-    def wait_for(self, awaited: Awaited, timeout: float | None) -> bool:
-        """Wait while the client continues to run. Returns false if `timeout` seconds have passed."""
-
-    def noted_waiters(self, waiters: list[Any]) -> list[Any]:
-        """The list of waiters; inside a task, a list that also reports waits to the scheduler."""
-
-    def noted_await(self, loop: asyncio.AbstractEventLoop) -> AsyncWait | None:
-        """A coroutine starts to await a future. Inside a task, returns an object that notes the end."""
-
-    def fetch(self, future: Future[Any]) -> None:
-        """Request the value of a task, even if it is large."""
-
-    def cancel(self, future: Future[Any], running: bool) -> bool:
-        """See `Future.cancel`."""
-
-    def cancel_interrupted(self, sequences: Iterable[int]) -> None:
-        """A wait for these tasks was interrupted. Cancel them if the interrupt has this meaning."""
-
-    def wake(self) -> None:
-        """Wake the background thread."""
-
-
 class Future(Entry[T], pickling.Dependency):
     """The future outcome of a task. Only `Client.submit` and similar methods create it."""
 
-    __slots__ = ("_is_passed_on", "_kept", "_limits", "_lost", "_owner")
+    __slots__ = ("_kept", "_limits", "_lost", "_owner")
 
     #: The options `timeout` and `deadline`, for error messages. Only set if the task has one of them.
     _limits: outcomes.Limits
-    #: Whether it is an argument of another task. Only set in that case.
-    _is_passed_on: bool
     #: Objects that must exist until the task has ended. Only set if there are any.
     _kept: Any
     #: A `LostValue`. Only set if the task ended with a value, and fetching it gave `ValueLost`.
     _lost: Any
 
-    def __init__(self, owner: Owner, size: int) -> None:
+    def __init__(self, owner: Owner, size: int, function: Any = None, arguments: Any = "actor") -> None:
         self._owner = owner
+        # For `replay`, until the outcome overwrites them; see `_pickling.kept`.
+        self._head = function
+        self._data = arguments
         self.sequence = 0
         self._size = size
         self._state = PENDING
@@ -282,6 +233,33 @@ class Future(Entry[T], pickling.Dependency):
             return outcomes.decode(head)[0].output
         return head.output if isinstance(head, outcomes.Details) else outcomes.Output()
 
+    def stack(self) -> str:
+        """What the task is doing now: its Python call stack, or a sentence that says why there is none.
+
+        This works on any machine, also while C code holds the GIL. It shows no values of variables.
+        """
+        if self.done():
+            return f"Task {self.task_id} has ended."
+        return cast("str", debugging["stack"](self._owner, self.task_id, is_async=False))
+
+    async def stack_async(self) -> str:
+        """Like `stack`, without blocking the event loop."""
+        if self.done():
+            return self.stack()
+        return cast("str", await debugging["stack"](self._owner, self.task_id, is_async=True))
+
+    def replay(self) -> T:
+        """Run the call of a failed task again in this thread, so that any debugger can inspect it.
+
+        Returns or raises what the function does. Each replay gets new copies of the arguments and captured
+        values as they were at `submit`. Imported modules are those of this process. Task options and the
+        initializer do not apply, so a call that hung or crashed its executor can do the same here.
+
+        Raises `CannotReplay` with the reason and a remedy, for example if the task has not failed, is not
+        a plain Python call, or had arguments that were too large to keep.
+        """
+        return cast("T", debugging["replay"](self._owner, self))
+
     def __await__(self) -> Generator[Any, None, T]:
         return await_value(self, self._owner, self._watch)
 
@@ -320,6 +298,14 @@ class Future(Entry[T], pickling.Dependency):
             if self._size >= INLINE_BYTES_MAX and self._stage != NOTHING:
                 owner.ledger.releases_large = True
                 owner.wake()
+            kept = owner.ledger.kept
+            if sequence in kept.inputs:
+                # Only the unfinished and the failed calls that take this value still refer to `source`.
+                source, stage = kept.inputs.pop(sequence), self._stage
+                size = len(self._data) if stage == PICKLED else self._size
+                if size < INLINE_BYTES_MAX and (stage == PICKLED or (stage == RAW and not has_failed(self))):
+                    is_free = size <= REPLAY_FREE_BYTES_MAX
+                    source.left = self._data if is_free else kept.budget.charge(self._data, size)
 
     def sequence_in(self, client: Any) -> int:
         """The sequence number of the task, for use as a dependency of another task of `client`."""
@@ -330,7 +316,7 @@ class Future(Entry[T], pickling.Dependency):
             return 0
         if not self.sequence:
             raise self._data
-        self._is_passed_on = True
+        client.ledger.kept.inputs.setdefault(self.sequence, Input(self))
         return self.sequence
 
     # Internal methods.
@@ -432,7 +418,12 @@ class Arrival:
 
 def is_passed_on(future: Future[Any]) -> bool:
     """Whether the value was passed to another task."""
-    return getattr(future, "_is_passed_on", False)
+    return future.sequence in future._owner.ledger.kept.inputs
+
+
+def fetch_value(future: Future[Any]) -> None:
+    """Wait until the value or an exception has arrived, without decoding it."""
+    future._arrive(None)
 
 
 def read_answer(future: object, seconds: float) -> None:
@@ -481,15 +472,3 @@ def cancel_interrupted(futures: Iterable[Any]) -> None:
             by_owner.setdefault(future._owner, []).append(future.sequence)
     for owner, sequences in by_owner.items():
         owner.cancel_interrupted(sequences)
-
-
-def run_callbacks(functions: list[Callable[[Any], object]], future: Any) -> None:
-    """Call a user's callbacks. Their exceptions are logged, as in concurrent.futures."""
-    for function in functions:
-        try:
-            function(future)
-        except BaseException as error:
-            # Log all exceptions in the client's own thread, since it must continue to serve the client.
-            if not isinstance(error, Exception) and threading.current_thread() is threading.main_thread():
-                raise
-            _logger.exception("exception calling callback for %r", future)

@@ -87,6 +87,13 @@ FUNCTIONS_KEPT_MAX: Final = 4_096
 VALUES_KEPT_MAX: Final = 256
 VALUE_BYTES_KEPT_MAX: Final = 64 << 20
 
+#: The large arguments that a client keeps for `Future.replay`, of all unfinished and failed tasks together.
+REPLAY_BYTES_MAX: Final = 256 << 20
+#: A segment counts as at least this size, so that kept arguments take at most 64 descriptors.
+REPLAY_SEGMENT_BYTES_MIN: Final = 4 << 20
+#: The value of a dropped future does not count up to this size, which is about that of the bookkeeping.
+REPLAY_FREE_BYTES_MAX: Final = 512
+
 #: A function sent by value is checked for changes if it captures at most this many objects. With more, it is
 #: faster to pickle it again.
 WATCHED_ITEMS_MAX: Final = 512

@@ -24,7 +24,8 @@ from .._code import stale
 from .._ledger import PICKLED
 from .._outcomes import Outcome
 from ..errors import ClusterError
-from ..future import Future, Owner
+from .._future_owner import Owner
+from ..future import Future
 
 T = TypeVar("T")
 

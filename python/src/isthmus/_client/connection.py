@@ -21,6 +21,7 @@ from .._base.folder import FolderWatch
 from .._code.shipment import Shipment
 from .._code.stale import StaleWatch
 from .._engine.engine import Engine
+from .._future_owner import debugging
 from .._graph import asks_for_native_workers
 from .._graph import run as _run  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
 from .._link.outage import Timeout
@@ -236,6 +237,21 @@ def _has_native_workers(engine: Engine) -> bool:
 
 makes_cached_calls.append(_cached_calls)
 asks_for_native_workers.append(_has_native_workers)
+
+
+def _replay(engine: Engine, future: Any) -> Any:
+    from .._replay import replay
+
+    return replay(engine, future)
+
+
+def _stack(engine: Engine, task_id: str, *, is_async: bool) -> Any:
+    from .._services.stacks import stack
+
+    return stack(engine, task_id, is_async)
+
+
+debugging.update(replay=_replay, stack=_stack)
 
 
 def _send_main_by_value() -> None:

@@ -25,7 +25,8 @@ from .._base import limits
 from .._link.outbox import Outbox
 from .._protocol import attempt_records as records
 from ..errors import ClusterError
-from ..future import Awaited, Future
+from .._future_owner import Awaited
+from ..future import Future
 from .inner import InnerTasks
 from .lead import Lead
 from .subtasks import Attempt, Canceller, SubTasks, current_attempt

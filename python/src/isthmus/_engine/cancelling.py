@@ -16,7 +16,8 @@ from .._base.interrupts import is_interactive
 from .._ledger import Callbacks
 from .._link.link import Link
 from .._protocol import wire
-from ..future import Future, run_callbacks
+from .._future_owner import run_callbacks
+from ..future import Future
 from .hosts import Hosts
 from .lead import Lead
 from .unbegun import UnbegunTasks

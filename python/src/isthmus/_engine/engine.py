@@ -26,7 +26,8 @@ from .._link.outage import Outage, Timeout
 from .._protocol import wire
 from .._transport.search import Search
 from ..errors import ClusterError, ForkedClientError
-from ..future import Awaited, Future, run_callbacks
+from .._future_owner import Awaited, run_callbacks
+from ..future import Future
 from .blocking import AsyncWait, BlockedTask, Waiters
 from .cancelling import Cancelling
 from .closing_room import ClosingRoom

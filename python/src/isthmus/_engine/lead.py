@@ -27,7 +27,8 @@ from .._base import limits
 from .._base.threaded import Stop, stop_of_thread
 from .._ledger import sleep_until_done
 from .._link.link import Link
-from ..future import Arrival, Awaited, Future
+from .._future_owner import Awaited
+from ..future import Arrival, Future
 from .waiting import CancellationCheck, running_loop
 from .waker import CLOSED, Waker
 

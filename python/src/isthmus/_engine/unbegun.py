@@ -13,7 +13,8 @@ from typing import Any
 from .._base import limits
 from .._link.link import Link
 from .._protocol import wire
-from ..future import Future, run_callbacks
+from .._future_owner import run_callbacks
+from ..future import Future
 from .lead import Lead
 from .waiting import Condition
 

@@ -11,7 +11,8 @@ from concurrent.futures._base import FINISHED
 from typing import Any
 
 from .._ledger import UNFETCHED, is_unfetched, settle
-from ..future import Future, Owner, set_lost
+from .._future_owner import Owner
+from ..future import Future, set_lost
 
 
 class _Try(Future[Any]):

@@ -175,6 +175,8 @@ class Outbox:
         for buffer in buffers:
             digest.update(buffer)
         data, attachments = wire.payload(codec, definition, buffers)
+        kept = self._ledger.kept
+        function = kept.function_budget.keep(definition, buffers) if kind == wire.KIND_PYTHON else "foreign"
         while True:
             number = last = self._functions
             while number == last or number in self.defined:
@@ -186,6 +188,7 @@ class Outbox:
             if self._functions == last:
                 self._functions = number
                 self.defined |= {number}
+                kept.functions[number] = function
                 self.records += new
                 self.size += size
                 self.attachments += attachments
@@ -197,6 +200,7 @@ class Outbox:
     def forget(self, function: int) -> None:
         """Tell the scheduler that no later task uses the function. The caller holds the lock."""
         self.defined.discard(function)
+        self._ledger.kept.functions.pop(function, None)
         self.add(wire.forget_function(function))
 
     def retire(self, key: object) -> None:

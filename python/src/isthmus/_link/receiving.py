@@ -20,6 +20,7 @@ from .._ledger import (
     has_callbacks,
     has_failed,
     is_unfetched,
+    keep_call,
     outcome_lock,
     settle,
 )
@@ -204,4 +205,6 @@ class Receiver:
         if self.forwarder is not None:
             self.forwarder.arrived(future, raw)
         state = CANCELLED_AND_NOTIFIED if head.status == _STATUS_CANCELLED else FINISHED
+        if head.status:
+            keep_call(future, state)
         ledger.take_out(future, raw, raw, UNFETCHED if is_left else RAW, state, found.ended)

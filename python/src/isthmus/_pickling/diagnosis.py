@@ -13,13 +13,31 @@ from isthmus_bridge.base_error import type_name
 from isthmus_bridge.chunks import run_chunk
 from isthmus_bridge.graphs import Listing
 
+from .._base import limits
+from .._base.interrupts import raise_if_from_handler
 from ..errors import LimitExceeded, NotSerializable, pickling_error
-from .packing import PickleOwner, pack
+from .packing import Packed, PickleOwner, pack, too_large
 
 #: How many levels of nested functions are examined.
 _DEPTH_MAX: Final = 8
 
 Part = tuple[str, Any]
+
+
+def pack_function(client: PickleOwner, value: Any) -> Packed:
+    """Pickle a callable for its definition. An error names the part that has caused it."""
+    try:
+        packed = pack(client, value)
+        if packed.size > limits.PAYLOAD_BYTES_MAX:
+            raise LimitExceeded(too_large(packed.size), packed.size)
+    except LimitExceeded as error:
+        raise LimitExceeded(f"{error}{too_large_part(client, value, (), {})}", error.size) from None
+    except Exception as error:
+        raise_if_from_handler(error)
+        raise not_serializable(client, error, value, (), {}) from pickling_error(error)
+    if packed.dependencies:
+        raise TypeError("a mapped function cannot contain a future: pass the future as an argument")
+    return packed
 
 
 def not_serializable(

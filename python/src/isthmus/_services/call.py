@@ -18,7 +18,8 @@ from .._base.durations import Duration, in_seconds
 from .._engine.engine import Engine
 from .._engine.subtasks import Attempt
 from .._ledger import EXCEPTION, NOTHING, RAW, VALUE, Entry, outcome_lock
-from ..future import Arrival, Awaited, run_callbacks
+from .._future_owner import Awaited, run_callbacks
+from ..future import Arrival
 from .confirmation import Confirmation
 
 T = TypeVar("T")
