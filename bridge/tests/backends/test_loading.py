@@ -23,7 +23,7 @@ from isthmus_bridge.backends.loading import load
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-DOCS = Path(__file__).resolve().parents[3] / "docs" / "guides" / "own-backend.md"
+DOCS = Path(__file__).resolve().parents[3] / "docs" / "internals" / "backends.md"
 
 
 @pytest.mark.parametrize(
