@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-GUIDES = sorted((ROOT / "docs/guides").glob("*.md"))
+GUIDES = [page for folder in ("guides", "graphs") for page in sorted((ROOT / "docs" / folder).glob("*.md"))]
 
-#: About five minutes of reading.
-GUIDE_BYTES_MAX = 8 << 10
+#: About eight minutes of reading.
+GUIDE_BYTES_MAX = 12 << 10
 
 
 def constants() -> set[str]:

@@ -1,7 +1,7 @@
 internal import CPosix
 internal import Glibc
 
-/// A thread for a loop that blocks. The owner must call `join`.
+/// A thread for a loop that blocks. The owner must call `join` or `detach`.
 package struct OSThread: ~Copyable, Sendable {
     private let handle: pthread_t
 
@@ -43,4 +43,7 @@ package struct OSThread: ~Copyable, Sendable {
 
     /// Waits until the thread has ended.
     package consuming func join() { pthread_join(handle, nil) }
+
+    /// Lets the system free the thread when it ends.
+    package consuming func detach() { pthread_detach(handle) }
 }

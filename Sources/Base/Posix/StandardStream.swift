@@ -44,6 +44,20 @@ package enum StandardStream: Int32, Sendable {
 
     package var isTerminal: Bool { isatty(rawValue) == 1 }
 
+    /// False for a process in the background of its terminal, which a read would stop.
+    package var isInForeground: Bool { [getpgrp(), -1].contains(tcgetpgrp(rawValue)) }
+
+    /// The next line of a terminal: empty at the end of the input, and nil if none was typed in time.
+    package func readLine(within time: Interval) -> String? {
+        var entry = pollfd(fd: rawValue, events: Int16(POLLIN), revents: 0)
+        guard unsafe poll(&entry, 1, Int32(clamping: time.nanoseconds / 1_000_000)) > 0 else { return nil }
+        // The kernel hands out one line of a terminal at a time, of at most this size.
+        var buffer = [UInt8](repeating: 0, count: 4_096)
+        let count = unsafe read(rawValue, &buffer, buffer.count)
+        if count < 0, errno == EINTR || errno == EAGAIN { return nil }
+        return String(decoding: buffer.prefix(max(count, 0)), as: UTF8.self)
+    }
+
     /// Nil if it is not a terminal. One that does not know its size has the classic one.
     package var terminalSize: (rows: Int, columns: Int)? {
         var size = winsize()

@@ -39,7 +39,7 @@ struct Verbs: AsyncParsableCommand {
                 name: "Looking at it:",
                 subcommands: [
                     Status.self, Top.self, Alerts.self, Timeline.self, Nodes.self, Backends.self, Tasks.self,
-                    Members.self, Explain.self, Output.self,
+                    Members.self, Explain.self, Stack.self, Output.self,
                     Results.self, Actors.self, Queues.self, Locks.self, Schedules.self, Caches.self,
                     Scaling.self, Doctor.self,
                 ]),

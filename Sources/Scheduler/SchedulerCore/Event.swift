@@ -57,6 +57,10 @@ package enum Event: Sendable, BitwiseCopyable {
     case workerDraining(WorkerHandle)
     /// The worker replaces its executors when they are idle, so the pools there take no further guests.
     case executorsOutdated(WorkerHandle)
+    /// The task, or one that it has submitted, has stopped in a debugger. Its deadline pauses until as many
+    /// debuggers were left as were entered.
+    case debuggerEntered(TaskHandle)
+    case debuggerLeft(TaskHandle)
     /// A worker that was closed as `gone` has rejoined from the same process. It was only disconnected, so
     /// none of its tasks has killed it.
     case workerRejoined(WorkerHandle)

@@ -129,6 +129,8 @@ package struct Scheduler: ~Copyable {
         case .workerDraining(let worker):
             startDraining(worker)
         case .executorsOutdated(let worker): outdateHosts(on: worker)
+        case .debuggerEntered(let task): countDebuggers(1, of: task, now: now)
+        case .debuggerLeft(let task): countDebuggers(-1, of: task, now: now)
         case .workerRejoined(let worker):
             acquit(worker)
         case .leadTaken(let awaitsWorkers):

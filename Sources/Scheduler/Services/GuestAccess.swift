@@ -9,6 +9,7 @@ extension Call {
         "actors": ["list", "find", "kill"],
         "caches": ["list", "list_demand", "open", "drop"],
         "counters": ["list", "get", "wait", "add", "set"],
+        "debugging": ["stack"],
         "events": ["list", "get", "wait", "add", "set"],
         "executors": ["restart"],
         "jobs": ["list", "status", "cancel"],

@@ -2,7 +2,12 @@
 #include "CPython.h"
 
 #include <dlfcn.h>
+#include <errno.h>
+#include <sched.h>
+#include <signal.h>
 #include <stdio.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 struct cpython_table cpython_loaded;
 
@@ -14,6 +19,21 @@ static void *find(void *library, const char *name, const char *path) {
         snprintf(complaint, sizeof complaint,
                  "%s has no symbol %s: it is not a CPython of version 3.10 to 3.14 with a GIL", path, name);
     return symbol;
+}
+
+static int raise_here(void *signal) {
+    // The inherited handlers would report a crash of the executor.
+    struct sigaction leave = {.sa_handler = _exit};
+    sigaction(SIGSEGV, &leave, NULL);
+    sigaction(SIGBUS, &leave, NULL);
+    return kill(getpid(), *(int *)signal);
+}
+
+void cpython_raise_in_child(int signal) {
+    _Alignas(16) char stack[64 << 10];
+    // Without a signal at its end, the child is invisible to a task that waits for its own children.
+    pid_t child = clone(raise_here, stack + sizeof stack, CLONE_VM | CLONE_VFORK | CLONE_FILES, &signal);
+    while (child > 0 && waitpid(child, NULL, __WCLONE) < 0 && errno == EINTR) continue;
 }
 
 const char *cpython_load(const char *path) {

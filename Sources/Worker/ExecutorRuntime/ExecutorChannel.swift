@@ -28,6 +28,7 @@ package final class ExecutorChannel: Sendable {
         var recent = RecentValues()
         var mapped = MappedSegments()
         var onStop: (@Sendable (AttemptID, StopReason) -> Void)?
+        var onDebugMessage: (@Sendable (DebugMessage) -> DebugMessage?)?
         var isOver = false
     }
 
@@ -47,7 +48,9 @@ package final class ExecutorChannel: Sendable {
     /// Concurrent guests may end at the same time, and only one may take the captured output.
     let cutting = Mutex(())
     let state = Mutex(State())
-    /// Must be initialised before `output`, whose journal closes the descriptor.
+    /// Where stacks can be written so that the worker finds them, also after a crash.
+    package let dumpDescriptor = Journal.descriptorForDumps()
+    /// Both must be initialised before `output`, whose journal closes the descriptor.
     let activity = Activity()
     let output = Mutex(OutcomeOutput())
     let wake: EventFD
@@ -142,6 +145,18 @@ package final class ExecutorChannel: Sendable {
         guard takesMetrics.load(ordering: .relaxed), !detached.load(ordering: .relaxed) else { return }
         output.withLock { $0.report(Field("metrics", .bytes(metrics))) }
         flush()
+    }
+
+    /// Any thread may call it.
+    package func send(_ message: ServiceMessage) {
+        exitIfDetached()
+        output.withLock { $0.record(.serviceMessage, message.encode) }
+        flush()
+    }
+
+    /// The handler may return a reply. It is called under the lock of this channel, so it must not wait.
+    package func onDebugMessage(_ handler: @escaping @Sendable (DebugMessage) -> DebugMessage?) {
+        state.withLock { $0.onDebugMessage = handler }
     }
 
     /// Reports why no task can run here. The caller must exit afterwards.

@@ -21,6 +21,13 @@ internal import Wire
     private let memory: UnsafeMutableRawBufferPointer?
     private var used = 0
 
+    /// A descriptor that appends to the journal's file, behind its mapped part; -1 without a journal. Its
+    /// number is above those that a task might close and use again.
+    static func descriptorForDumps() -> Int32 {
+        guard fcntl(descriptor, getSeals) >= 0, fcntl(descriptor, F_SETFL, O_APPEND) == 0 else { return -1 }
+        return fcntl(descriptor, F_DUPFD_CLOEXEC, 200)
+    }
+
     /// Maps the journal and closes its descriptor, so that tasks do not see it.
     init() {
         let count = Limits.executorJournalBytes
@@ -71,5 +78,19 @@ internal import Wire
     private func publish() {
         atomicMemoryFence(ordering: .releasing)
         unsafe memory?.storeBytes(of: UInt32(used).littleEndian, as: UInt32.self)
+    }
+}
+
+extension ExecutorChannel {
+    /// Returns what `write` appends to `dumpDescriptor`, and removes it: what stays there explains a crash.
+    package func takeDump(_ write: () -> Void) -> String {
+        // A task may have closed the descriptor, and opened a file of its own with that number.
+        guard fcntl(dumpDescriptor, Journal.getSeals) >= 0 else { return "" }
+        write()
+        var bytes = [UInt8](repeating: 0, count: Limits.stackDumpBytesMax)
+        // Safe: the kernel writes at most `count` bytes, during the call.
+        let count = unsafe pread(dumpDescriptor, &bytes, bytes.count, Limits.executorJournalBytes)
+        _ = ftruncate(dumpDescriptor, Limits.executorJournalBytes)
+        return String(decoding: bytes.prefix(max(count, 0)), as: UTF8.self)
     }
 }

@@ -149,6 +149,12 @@ extension ExecutorChannel {
                 answer(inquiry: try DirectAttempt(decoding: &reader), &state)
                 continue
             }
+            if record.type == .serviceMessage {
+                let message = try DebugMessage(decoding: ServiceMessage(decoding: &reader).bytes)
+                guard let reply = state.onDebugMessage?(message) else { continue }
+                output.withLock { $0.record(.serviceMessage, reply.encoded.encode) }
+                continue
+            }
             let attempts = try reader.attempts()
             if record.type == .retract {
                 retract(attempts, &state)

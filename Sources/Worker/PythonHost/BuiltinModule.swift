@@ -55,7 +55,9 @@ enum BuiltinModule {
 
     private static func create(_ python: inout Interpreter) throws(PythonError) -> PyRef {
         unsafe work = WorkTuple(bufferType: try AttachmentBuffer.makeType(python))
-        let functions = BuiltinFunctions.all + GuestFunctions.all + PlainValues.all + DriverCommands.all
+        let functions = [
+            BuiltinFunctions.all, GuestFunctions.all, PlainValues.all, DriverCommands.all, DebugFunctions.all,
+        ].flatMap { $0 }
         // Never freed: the interpreter keeps pointers to both until the process ends.
         let methods = UnsafeMutablePointer<PyMethodDef>.allocate(capacity: functions.count + 1)
         for (index, function) in functions.enumerated() {

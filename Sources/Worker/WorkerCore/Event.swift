@@ -116,4 +116,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case initializerEnded(SessionID, in: ExecutorIndex)
     /// The executor is about to be reported dead, and has begun nothing; see `hasBegunNothing`.
     case executorWasIdle(ExecutorIndex)
+    /// An attempt in the executor, or a task that it has submitted, has stopped in a debugger.
+    case debuggerEntered(ExecutorIndex)
+    /// No debugger holds up the executor any more.
+    case debuggerLeft(ExecutorIndex)
 }

@@ -104,6 +104,7 @@ extension WorkerStateMachine {
 
     mutating func executorDied(_ executor: ExecutorIndex, now: Instant, into actions: inout [Action]) {
         executors[executor.int].isOutdated = false
+        executors[executor.int].debuggedSince = nil
         switch executors[executor.int].phase {
         case .starting, .killed(.start):
             executors[executor.int].failures += 1

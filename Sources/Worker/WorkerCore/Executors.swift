@@ -34,6 +34,8 @@ struct Executor: Sendable, BitwiseCopyable {
     var failures = 0
     /// Whether one of these starts was killed. Further ones would keep tasks waiting for minutes.
     var hasHungAtStart = false
+    /// Set while its timeouts are paused; see `Debuggers.swift`.
+    var debuggedSince: Instant?
     /// The session whose initializer was running when it died.
     var initializing: SessionID?
     /// What all attempts that this process has received have in common; nil before the first attempt.

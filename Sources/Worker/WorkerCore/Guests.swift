@@ -283,7 +283,7 @@ extension WorkerStateMachine {
         let attempt = attempts[index]
         if attempt.request.rawValue >= PendingRequest.cancel.rawValue { return since }
         let report = attempt.reportedStarted ? .distantFuture : since + Limits.startedReportAfter
-        return min(report, attempt.timeout.map { since + $0 } ?? .distantFuture)
+        return min(report, timeoutDue(index, since: since))
     }
 
     /// O(running guests), and so not more often than `Limits.guestTimerInterval` unless the host ends.
@@ -300,7 +300,7 @@ extension WorkerStateMachine {
                 }
                 if isEnding || attempts[index].request.rawValue >= PendingRequest.cancel.rawValue {
                     stop(guest: index, now: now, into: &actions)
-                } else if let timeout = attempts[index].timeout, now >= since + timeout {
+                } else if now >= timeoutDue(index, since: since) {
                     ask(guest: index, to: .timeOut, now: now, into: &actions)
                 } else {
                     next = min(next, nextTimer(ofGuest: index, since: since))

@@ -52,7 +52,7 @@ extension WorkerStateMachine {
             if now >= nextProbe(at: index, since: since) {
                 probe(index, in: number, into: &actions)
             }
-            if let timeout = attempts[index].timeout, now >= since + timeout {
+            if now >= timeoutDue(index, since: since) {
                 request(.timeOut, for: index)
                 stopRunning(index, now: now, into: &actions)
             }
@@ -83,7 +83,7 @@ extension WorkerStateMachine {
             switch attempt.phase {
             case .running(_, let since):
                 if !attempt.reportedStarted { next = min(next, since + Limits.startedReportAfter) }
-                if let timeout = attempt.timeout { next = min(next, since + timeout) }
+                next = min(next, timeoutDue(slot.pipeline.head, since: since))
                 next = min(next, nextProbe(at: slot.pipeline.head, since: since), batchDue(slot) ?? next)
             case .stopping(_, _, let deadline):
                 next = min(next, deadline)

@@ -207,6 +207,8 @@ package struct WorkerStateMachine: ~Copyable {
         case .initializerEnded(let session, let executor):
             executors[executor.int].initializing = session
         case .executorWasIdle(let executor): executors[executor.int].wasIdle = true
+        case .debuggerEntered(let executor): debuggerEntered(executor, now: now)
+        case .debuggerLeft(let executor): debuggerLeft(executor, now: now)
         }
     }
 

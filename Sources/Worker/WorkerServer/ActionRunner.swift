@@ -28,6 +28,9 @@ extension WorkerLoop {
         case .retract(let handle, let executor): ask(.retract, handle, executor)
         case .stop(let handle, let executor, let timedOut):
             ask(.stop, handle, executor, flags: timedOut ? 1 : 0)
+            if core.kind(of: executor) == .python, let id = core.id(of: handle) {
+                selfWatch.stacks.noteStop(of: id, now: now)
+            }
         case .probe(let handle, let executor):
             guard let process = executors[executor] else { break }
             absorb(.probed(handle, executor, process.activity))
@@ -117,6 +120,9 @@ extension WorkerLoop {
             let tail = process.outputTail(bytesMax: Limits.outputBytesPerTaskMax / 2)
             if !tail.standardOutput.isEmpty { parts.append((.standardOutput, tail.standardOutput)) }
             if !tail.standardError.isEmpty { parts.append((.standardError, tail.standardError)) }
+            if let stack = selfWatch.stacks.stackAtStop(of: attempt) ?? process.stackAtCrash {
+                parts.append((.traceback, Array(stack.utf8)))
+            }
         }
         let detail = configuration.describe(
             status, reason, attempt, process, startError: executor.flatMap { executors.startErrors[$0] })

@@ -166,7 +166,7 @@ final class WorkerLoop {
         if core.attemptCount > 0 { wakeUp = min(wakeUp, min(executors.memoryAt, selfWatch.output.dueAt)) }
         if selfWatch.output.wasBusy { wakeUp = min(wakeUp, selfWatch.output.dueAt) }
         if let connector { wakeUp = min(wakeUp, connector.wakeUp) }
-        return min(wakeUp, min(executors.wakeUp, packages.wakeUp))
+        return min(wakeUp, min(executors.wakeUp, packages.wakeUp), selfWatch.stacks.wakeUp)
     }
 
     private func take(_ event: Poller.Ready) {
@@ -216,6 +216,7 @@ final class WorkerLoop {
                 absorb(.executorOutdated(process.index))
             }
         }
+        if now >= selfWatch.stacks.wakeUp { selfWatch.stacks.advance(now: now, link: link, find: process) }
         if link.takeDueReport(now: now) { report() }
         if now >= selfWatch.output.dueAt {
             selfWatch.output.relay(executors.processes, over: core.attemptCount > 0 ? link : nil, now: now)

@@ -59,6 +59,7 @@ final class RunningParts {
                 .string(
                     (parts.map(\.service) + [
                         ExecutorRestarts.service, Checks.service, PackageEnvironments.service,
+                        DebugMessage.service,
                     ]).joined(
                         separator: "\n")))
         ]

@@ -26,6 +26,9 @@ func runOwnClusterIfAsked(_ registry: TaskRegistry) async {
         let client = try await Client.makeEmbedded(
             slots: 1, python: variables["OWN_PYTHON"],
             swiftExecutable: variables["OWN_EXECUTOR"] ?? Client.thisExecutable)
+        if let source = variables["OWN_SOURCE"] {
+            print("value", try await client.submit(.python(source: source, name: "f"), as: Int.self).value)
+        }
         print(try await client.submit(.swift("evaluateBelow"), "str(6 * 7)", 0, as: String.self).value)
         let count = TaskFunction.python(source: "def f(): yield from range(2)", name: "f")
         for try await item in try await client.stream(count, as: Int.self) { print(item) }

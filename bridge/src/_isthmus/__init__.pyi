@@ -3,6 +3,7 @@
 It exists only inside `isthmus-executor`. This file is for type checkers and readers.
 """
 
+from collections.abc import Callable
 from typing import Any
 
 from typing_extensions import Buffer
@@ -83,6 +84,15 @@ def end_section() -> None:
 
 def report_metrics(report: bytes, /) -> None:
     """Send a report of users' metrics to the worker. Any thread may call it."""
+
+def listen_for_debugging(receive: Callable[[bytes], None], signal: int, /) -> int:
+    """Have another thread pass the worker's debug messages to `receive`; see docs/internals/debugging.md.
+
+    Returns the descriptor to which the handler of `signal` is to write all stacks, or -1 if there is none.
+    """
+
+def send_debug(message: bytes, /) -> None:
+    """Send a debug message to the worker. Any thread may call it."""
 
 def run_command(notes: str, /) -> int:
     """On a driver worker: if the current task is a command, run and end it, and return 1; otherwise 0.

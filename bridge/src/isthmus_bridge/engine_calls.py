@@ -7,10 +7,11 @@ the engine, the call then ends, and the scheduler runs it elsewhere. Otherwise t
 from __future__ import annotations
 
 import os
+import sys
 import threading
 from contextvars import ContextVar
 
-__all__ = ["ONLY_NATIVE", "EngineCall", "LimitError", "attempt", "forget_thread", "require_native"]
+__all__ = ["ONLY_NATIVE", "EngineCall", "LimitError", "attempt", "forget_thread", "pass_breakpoints", "require_native"]
 
 ONLY_NATIVE = (
     'works only on the workers of Isthmus, and this task runs on an engine: submit it with backend="native"'
@@ -61,6 +62,21 @@ _running: dict[int, EngineCall] = {}
 def forget_thread(thread: int) -> None:
     """This thread runs no call any more. An exception that stops a call may have skipped its `__exit__`."""
     _running.pop(thread, None)
+
+
+def pass_breakpoints() -> None:
+    """No client can reach pdb here, and it would end the call. An engine's own debugger stays."""
+    if sys.breakpointhook is sys.__breakpointhook__ and not os.environ.get("PYTHONBREAKPOINT"):
+        sys.breakpointhook = _at_breakpoint
+
+
+def _at_breakpoint(*args: object, **options: object) -> None:
+    if not _candidates():
+        sys.__breakpointhook__(*args, **options)
+        return
+    frame = sys._getframe(1)
+    place = f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
+    print(f"isthmus: passed the breakpoint at {place}, because the debugger {ONLY_NATIVE}", file=sys.stderr)
 
 
 def _candidates() -> list[EngineCall]:

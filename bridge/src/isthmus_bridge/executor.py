@@ -20,6 +20,7 @@ from weakref import ProxyTypes
 import _isthmus
 from isthmus_bridge import calls, cancellation, endings, results, state
 from isthmus_bridge._limits import INLINE_BYTES_MAX
+from isthmus_bridge.debugging import hooks
 from isthmus_bridge.endings import OutcomeError
 from isthmus_bridge.namespaces import loading
 from isthmus_bridge.neutral import Packed
@@ -464,6 +465,7 @@ def main(kind: type[Executor] = Executor) -> None:
         _isthmus.failed(problem)
         os._exit(1)
     cancellation.install()
+    hooks.install()
     imports.install()
     children.adapt()
     program_modules.install()
@@ -479,6 +481,7 @@ def main(kind: type[Executor] = Executor) -> None:
             ("cloudpickle", suitability.cloudpickle_version()),
             ("executable", sys.executable),
             ("hosts", "1"),
+            ("debugging", "1"),
         )
     )
     executor.run()

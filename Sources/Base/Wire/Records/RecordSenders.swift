@@ -60,6 +60,7 @@ extension RecordType {
         case directOffer = 29
         /// The definition for a `runInside` that follows.
         case function = 49
+        case serviceMessage = 63
     }
 
     /// Records from a scheduler to a worker.
@@ -88,6 +89,7 @@ extension RecordType {
         case workerStarted = 34
         case returned = 35
         case report = 36
+        case serviceMessage = 63
         case ready = 65
         case failed = 66
     }
@@ -102,6 +104,7 @@ extension RecordType {
         case workerSetup = 53
         case forgetSession = 54
         case forgetWorkerFunction = 55
+        case serviceMessage = 63
         case shutdown = 67
         case devices = 68
         case forgetSegment = 69

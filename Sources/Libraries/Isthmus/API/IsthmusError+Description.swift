@@ -96,7 +96,8 @@ extension TaskFailure: CustomStringConvertible {
                 "\(self) \(how): \(detail)"
             }
         // The detail of a crash already contains the last output.
-        return output.isEmpty || story.contains(output) ? story : "\(story)\nIts last output:\n\(output)"
+        let text = output.isEmpty || story.contains(output) ? story : "\(story)\nIts last output:\n\(output)"
+        return stack.isEmpty ? text : "\(text)\n\(stack)"
     }
 }
 

@@ -154,4 +154,6 @@ public struct TaskFailure: Sendable, Hashable {
     public let detail: String
     /// The last lines that the task wrote to standard error.
     public let output: String
+    /// Where its Python code was when its timeout passed or its executor crashed; empty otherwise.
+    public internal(set) var stack = ""
 }

@@ -69,6 +69,19 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
         get async throws { try await outcome.output }
     }
 
+    /// What the task is doing now: its Python call stack, or a sentence that says why there is none.
+    ///
+    /// This also works while compiled code holds the GIL. For a Swift function or a command, the text
+    /// describes its processes. It never contains the values of variables.
+    ///
+    /// - Throws: `ServiceError` if the scheduler is of an earlier release; `IsthmusError` if the client is
+    ///   closed or has lost its session.
+    public func stack() async throws -> String {
+        if isDone { return "Task \(id) has ended.\n" }
+        let endpoint = ServiceEndpoint(handle.session, DebugMessage.service, id, isOfTasks: false)
+        return try await endpoint.call("stack").decoded()
+    }
+
     /// Asks the cluster to stop the task. The outcome shows whether the request came in time.
     ///
     /// - Parameter running: whether to stop the task if it is already running. This raises an exception

@@ -140,9 +140,10 @@ struct ReceivedOutcome: Sendable {
     /// Why there is no value; nil if there is one.
     func error(of entry: TaskEntry) -> IsthmusError? {
         if head.status == .value { return nil }
+        var failure = failure(of: entry, detail: detail.isEmpty ? describe(of: entry) : detail)
+        if [.executionTimeout, .executorCrashed].contains(head.reason) { failure.stack = text(.traceback) }
         return error(
-            head.status, head.reason,
-            failure(of: entry, detail: detail.isEmpty ? describe(of: entry) : detail),
+            head.status, head.reason, failure,
             // Only Python names the base classes of an exception.
             isSwift: entry.isAttached ? summary?["bases"] == nil : entry.function.kind != .python)
     }

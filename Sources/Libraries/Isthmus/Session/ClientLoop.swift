@@ -46,6 +46,7 @@ final class ClientLoop {
     /// The names of the backends by their numbers in outcomes.
     private var backends: [UInt8: String] = [0: "native"]
     private var fallbacks = Fallbacks()
+    private let console = DebugConsole()
     private var transfers = ClientTransfers()
     private var logger: Logger { session.logger }
     /// The deadline for sending the goodbye; nil until the client closes.
@@ -460,6 +461,8 @@ extension ClientLoop {
         case .reply: replies.append(try ServiceReply(decoding: &body, flags: record.flags))
         case .directOffer:
             session.take(try DirectOffer(decoding: &body)) { try poller.watch($0, token: Token.direct) }
+        case .serviceMessage:
+            console.take(try DebugMessage(decoding: try ServiceMessage(decoding: &body).bytes), of: session)
         // This client never offers to run tasks itself.
         case .function, .runInside: return
         case .outcome: preconditionFailure("outcomes are handled by the caller")

@@ -107,6 +107,9 @@ struct ClientSettings: Sendable {
         if let durability { fields.append(Field("durability", .string(durability.rawValue), matters: true)) }
         if hasBatch { fields.append(Field("batch", .string(name))) }
         if purpose == .detached { fields.append(Field("detached", .flag(true), matters: true)) }
+        if purpose != .detached, DebugConsole.isAvailable {
+            fields.append(Field(DebugMessage.service, .flag(true)))
+        }
         if discardsResults { fields.append(Field("discard", .flag(true), matters: true)) }
         if purpose == .tasks, let parent = TaskContext.current?.attemptID.task {
             fields.append(Field("parent", .string(parent.description)))

@@ -15,6 +15,7 @@ import { beforeRetry, offered, signIn, subscribe, useToken } from "./server.js";
  * @property {number} [order] its place in the menu
  * @property {string} [parent] for a panel that is not in the menu: the entry to which it belongs
  * @property {(params: object) => Object<string, string>} views what it subscribes to, by keys of its choice
+ * @property {string[]} [optional] the keys of the views that it does not wait for
  * @property {(data: object, params: object) => *} render gets the answers by these keys, and `overview`
  * @property {(params: object, data: object) => *} [tools] what stands beside the title
  */
@@ -60,12 +61,14 @@ function follow() {
 }
 
 function receive(answers, keys) {
+    // The panel is of use without its optional views, and its other views report the same errors.
+    const needed = keys.filter((key) => !state.panel.optional?.includes(key));
     // After an error, the last answer stays: the output of a task is still wanted when it is forgotten.
     for (const [key, answer] of Object.entries(answers)) {
-        state.problems[key] = answer.error;
+        if (needed.includes(key)) state.problems[key] = answer.error;
         if (!answer.error) state.data[key] = answer;
     }
-    Object.assign(state, { failure: null, isLoaded: keys.every((key) => state.data[key]) });
+    Object.assign(state, { failure: null, isLoaded: needed.every((key) => state.data[key]) });
     draw();
 }
 

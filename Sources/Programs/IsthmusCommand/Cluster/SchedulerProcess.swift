@@ -68,6 +68,7 @@ struct SchedulerProcess: SchedulerGroup {
             monitor.views + [
                 View("scaling") { _ in autoscaler?.report ?? ScalingReport() },
                 SchedulerGossip.view(of: gossip), ActorRow.view(of: scheduler.control),
+                StackReport.view(of: scheduler.control),
             ]
 
         control = try ControlService(

@@ -1,4 +1,4 @@
-// The limits that are checked in contests, and how they follow from docs/concepts/scheduling.md.
+// The limits that are checked in contests, and how they follow from docs/internals/scheduling.md.
 
 import TaskModel
 

@@ -36,6 +36,7 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .backend(.preferred): self = .backendPreferred
         case .attemptsUnknown: self = .attemptsUnknown
         case .taskMayHaveRun, .suspendRequested, .suspensionAbandoned, .backend(.onDemand): return nil
+        case .debuggerEntered, .debuggerLeft: return nil
         case .value, .upload, .taskAttached, .sessionKnown, .executorsOutdated, .pause, .gate, .direct:
             return nil
         }
@@ -52,6 +53,7 @@ enum WorkerEventName: UInt8, CaseIterable {
     /// Nil for what these workers do not do: return with their attempts, host guests, or get new code.
     init?(_ event: WorkerCore.Event) {
         switch event {
+        case .debuggerEntered, .debuggerLeft: return nil
         case .attemptDisowned, .hostBegan, .executorOutdated, .directCallBegan, .inquiryAnswered: return nil
         case .workerStarted: self = .workerStarted
         case .functionRemoved: self = .functionRemoved

@@ -32,7 +32,9 @@ struct ReadRecords {
     }
 
     private mutating func read(_ record: Wire.Record, _ bytes: RawSpan) throws(WireError) {
-        if let type = RecordType.ToClient(record.type) { return try read(type, record, bytes) }
+        if let type = RecordType.ToClient(record.type), type != .serviceMessage {
+            return try read(type, record, bytes)
+        }
         guard let type = RecordType.OfScheduler(record.type) else {
             throw WireError("a scheduler does not send records of type \(record.type)")
         }
@@ -52,7 +54,7 @@ struct ReadRecords {
         case .runInside:
             let worker = SessionID(try body.uint64("worker"))
             records.append(.runInside(try assignment(&body, record, bytes), on: worker))
-        case .transfer, .memoryReport, .batchReport, .reply, .suspended, .directOffer:
+        case .transfer, .memoryReport, .batchReport, .reply, .suspended, .directOffer, .serviceMessage:
             throw WireError("no client here asks for \(type)")
         }
     }

@@ -5,7 +5,7 @@
 // the next transition, but not the current phase.
 //
 // `Lifecycle.cause` is the table of transitions. The core traps on any other transition, and the diagram in
-// docs/concepts/task-lifecycle.md is generated from the table.
+// docs/internals/task-lifecycle.md is generated from the table.
 
 import TaskModel
 
@@ -126,7 +126,7 @@ package enum Lifecycle {
         }
     }
 
-    /// The diagram in docs/concepts/task-lifecycle.md, in Mermaid.
+    /// The diagram in docs/internals/task-lifecycle.md, in Mermaid.
     package static var diagram: String {
         var lines = ["stateDiagram-v2"]
         for from in TaskPhase.allCases {

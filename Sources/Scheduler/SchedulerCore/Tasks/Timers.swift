@@ -31,12 +31,23 @@ struct Timer: Comparable, BitwiseCopyable {
     }
 }
 
+/// The time that a task has spent in debuggers. The timer of its deadline is moved only when it is due.
+struct DeadlinePause: BitwiseCopyable {
+    /// Keeps a paused deadline that has nearly passed from waking the scheduler all the time.
+    static let stepNanosecondsMin: Int64 = 100_000_000
+
+    var debuggers = 0
+    var countedUntil: Instant
+    var owedNanoseconds: Int64 = 0
+}
+
 struct Timers: ~Copyable {
     private static let voidAlwaysKept = 1_024
 
     var heap = MinHeap<Timer>()
     /// The number of void timers in the heap.
     var void = 0
+    var pauses: [TaskHandle: DeadlinePause] = [:]
 
     var isMostlyVoid: Bool { void > heap.count / 2 && void > Self.voidAlwaysKept }
 }
@@ -60,6 +71,30 @@ extension Scheduler {
         guard tasks[task].flags.contains(.hasDeadline) else { return }
         tasks[task].flags.remove(.hasDeadline)
         timers.void += 1
+        if !timers.pauses.isEmpty { timers.pauses[tasks.handle(task)] = nil }
+    }
+
+    mutating func countDebuggers(_ change: Int, of task: TaskHandle, now: Instant) {
+        guard tasks.isCurrent(task), tasks[task.row].flags.contains(.hasDeadline) else { return }
+        var pause = timers.pauses[task] ?? DeadlinePause(countedUntil: now)
+        if pause.debuggers > 0 { pause.owedNanoseconds += (now - pause.countedUntil).nanoseconds }
+        pause.countedUntil = now
+        pause.debuggers += change
+        timers.pauses[task] = pause
+    }
+
+    /// Moves a deadline that is due by the time in debuggers. Returns false if there was none.
+    private mutating func postpone(_ timer: Timer, now: Instant) -> Bool {
+        if timers.pauses.isEmpty { return false }
+        countDebuggers(0, of: timer.task, now: now)
+        guard var pause = timers.pauses.removeValue(forKey: timer.task),
+            pause.debuggers > 0 || pause.owedNanoseconds > 0
+        else { return false }
+        let step = max(pause.owedNanoseconds, DeadlinePause.stepNanosecondsMin)
+        pause.owedNanoseconds -= step
+        timers.pauses[timer.task] = pause
+        setDeadline(timer.row, at: timer.at + Interval(nanoseconds: step))
+        return true
     }
 
     /// Delays the next attempt of the task.
@@ -86,7 +121,7 @@ extension Scheduler {
             } else if !isOpen(timer.row) {
                 disregard(timer)
             } else if timer.isDeadline {
-                expire(timer.row, now: now, into: &actions)
+                if !postpone(timer, now: now) { expire(timer.row, now: now, into: &actions) }
             } else {
                 becomeReady(timer.row, now: now)
             }
@@ -98,6 +133,7 @@ extension Scheduler {
     private mutating func disregard(_ timer: Timer) {
         if timer.isDeadline {
             tasks[timer.row].flags.remove(.hasDeadline)
+            timers.pauses[timer.task] = nil
         } else {
             tasks.enter(.ready(since: timer.at), timer.row)
         }

@@ -200,6 +200,8 @@ final class ActionRunner: Part {
             // The exception that was raised inside a task in order to stop it is of no use to dependent
             // tasks.
             payload = found.status == .exception ? tasks[cause].outcome : nil
+        } else if reason == .deadlineExceeded {
+            detail = causes.describe(of: entry, status, reason) + history.stackAtStop(of: entry)
         } else {
             detail =
                 reason == .unservable

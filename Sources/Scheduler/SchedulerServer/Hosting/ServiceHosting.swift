@@ -48,7 +48,8 @@ final class ServiceHosting: Part {
         let (configuration, writer) = (tables.configuration, state.writer)
         nodes = NodeService(expectsMore: !configuration.expected.isEmpty)
         host = ServiceHost(
-            configuration.services() + [actors.service, executors, nodes, checks, PackageService()],
+            configuration.services()
+                + [actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
             write: state.isDurable ? { writer.write($0) } : nil)
     }

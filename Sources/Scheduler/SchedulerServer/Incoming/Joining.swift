@@ -162,7 +162,8 @@ final class Joining: Part {
     }
 
     func welcome(worker hello: Hello, _ transport: TransportHandle) {
-        let fields = storeBytes(of: hello) == nil ? [] : [Field("objects", .flag(true))]
+        var fields = [Field(DebugMessage.service, .flag(true))]
+        if storeBytes(of: hello) != nil { fields.append(Field("objects", .flag(true))) }
         acceptor.welcome(transport, fields: fields + stateFields(isDurable: state.isDurable), now: now)
     }
 

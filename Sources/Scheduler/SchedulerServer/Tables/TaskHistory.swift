@@ -2,6 +2,13 @@ import SchedulerCore
 import TaskModel
 import Wire
 
+extension Limits {
+    /// The error is made in the same turn, so only the outcomes of one turn have to fit.
+    fileprivate static let deadlineStacksMax = 1_024
+    /// The tasks that depend on the stopped one repeat its message.
+    fileprivate static let deadlineStackLinesMax = 40
+}
+
 /// The captured output of ended tasks, for `isthmus output`. Its total size is limited, and the oldest
 /// output is dropped first.
 struct OutputHistory {
@@ -36,11 +43,21 @@ final class TaskHistory: Part {
     /// which contains only the numbers of functions. The options themselves are dropped with their session.
     private(set) var endedNames = BoundedTable<TaskID, String>(capacity: Limits.endedTasksKeptMax)
 
+    /// The outcome of an attempt that a deadline has stopped is dropped, but its frames belong in the error.
+    private var stoppedAt = BoundedTable<TaskID, (attempt: UInt32, frames: String)>(
+        capacity: Limits.deadlineStacksMax)
+
     init(_ tables: Tables) { self.tables = tables }
 
     func keep(_ piece: OutputPiece, from worker: WorkerPeer) {
         let task = core.task(piece.attempt.task).flatMap { core.snapshot(of: $0) }
         if task?.attempt == piece.attempt.number, task?.worker == worker.handle { live.add(piece) }
+    }
+
+    /// A paragraph on where the last attempt was when it was stopped; empty if that is not known.
+    func stackAtStop(of entry: TaskEntry) -> String {
+        guard let stopped = stoppedAt[entry.id], stopped.attempt == entry.attempt else { return "" }
+        return "\nStack (most recent call last):\n" + stopped.frames
     }
 
     func keepOutput(of attempt: AttemptID, _ outcome: StoredRecord, isLast: Bool) {
@@ -52,6 +69,11 @@ final class TaskHistory: Part {
             case .value, .exceptionSummary:
                 break
             }
+        }
+        if !isLast, outcome.head().status == .cancelled, let stack = kept.first(where: { $0.kind == .traceback }) {
+            let lines = String(decoding: stack.bytes, as: UTF8.self).split(separator: "\n")
+            let frames = lines.filter { $0.hasPrefix("  ") }.suffix(Limits.deadlineStackLinesMax)
+            if !frames.isEmpty { stoppedAt.keep((attempt.number, frames.joined(separator: "\n")), of: attempt.task) }
         }
         if isLast { outputs.keep(kept, of: attempt.task) }
         guard !isLast || live[attempt.task] != nil else { return }

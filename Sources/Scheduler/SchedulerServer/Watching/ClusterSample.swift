@@ -54,11 +54,19 @@ extension SchedulerControl {
         -> [NeutralValue]
     {
         guard try await ask({ .success($0.hosting.isInUse) }) else { return [] }
+        guard case .array(let rows) = try await call(service, verb: verb) else { throw .standby }
+        return rows
+    }
+
+    /// The value of one call of a service, or the map of its error.
+    package func call(_ service: String, verb: String, name: String = "") async throws(ControlError)
+        -> NeutralValue
+    {
         let guest = try await guest()
-        try await guest.send(ServiceCall(request: 1, service: service, verb: verb))
+        try await guest.send(ServiceCall(request: 1, service: service, verb: verb, name: name))
         let reply = await guest.replies.first { _ in true }
         await guest.close()
-        guard case .array(let rows)? = reply?.value else { throw .standby }
-        return rows
+        guard let reply else { throw .standby }
+        return reply.value
     }
 }

@@ -133,6 +133,10 @@ typedef struct {
     X(int, PyDict_SetItem, (PyObject * dict, PyObject *key, PyObject *item), (dict, key, item))          \
     X(int, PyDict_Next, (PyObject * dict, Py_ssize_t *position, PyObject **key, PyObject **item),        \
       (dict, position, key, item))                                                                       \
+    X(int, PyGILState_Ensure, (void), ())                                                                \
+    X(void, PyGILState_Release, (int state), (state))                                                    \
+    X(PyObject *, PyObject_CallObject, (PyObject * function, PyObject *items), (function, items))        \
+    X(void, PyErr_WriteUnraisable, (PyObject * context), (context))                                      \
     X(void, PyErr_Clear, (void), ())                                                                     \
     X(PyObject *, PyErr_Occurred, (void), ())
 
@@ -167,6 +171,11 @@ static inline int cpython_kind(PyObject *object) {
         if ((void *)object->ob_type == cpython_loaded.types[kind]) return kind;
     return object == cpython_loaded.none ? CPYTHON_NONE : CPYTHON_OTHER;
 }
+
+// Runs the handler of a signal in a short-lived process that shares this one's memory, and waits for it.
+// That is for `faulthandler`, which reads frames without the GIL: if they change meanwhile, only that process
+// crashes. No thread of this process is interrupted either.
+void cpython_raise_in_child(int signal);
 
 // Loads a libpython with global symbols, which extension modules need, and fills the table.
 // Returns NULL, or what is wrong: a text that stays valid.

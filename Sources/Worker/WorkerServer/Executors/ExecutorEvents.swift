@@ -45,6 +45,12 @@ extension WorkerLoop {
                 absorb(event)
             }
         case .directAttempt: try take(directAttempt: record, of: process)
+        case .serviceMessage:
+            let message = try process.input.withBody(record) { (body) throws(WireError) in
+                var reader = ByteReader(body)
+                return try ServiceMessage(decoding: &reader)
+            }
+            try take(try DebugMessage(decoding: message.bytes), from: process)
         case .ready:
             guard executors.noteReady(process, try fields(record, of: process), now: now) else { return }
             packages.executorReady(process)

@@ -41,6 +41,8 @@ final class ExecutorProcess {
     var isRetired = false
     /// Why the worker killed it. This becomes part of the error of the running task.
     var killed: String?
+    /// The debuggers that hold it up, by their numbers.
+    var debuggers: [UInt64: DebugMessage] = [:]
     let startedAt: Instant
     let environment: EnvironmentID
 
@@ -69,7 +71,7 @@ final class ExecutorProcess {
                 journal.rawValue,
             ] + (isShown ? [files[2]] : []))
         socket = try pair.ours.duplicate()
-        if isShown { shown = try? ShownOutput(files) }
+        if isShown { shown = ShownOutput(files) }
         _ = consume console
     }
 
@@ -78,7 +80,7 @@ final class ExecutorProcess {
     /// An executor may ask for this at any time, as one with a Celery app does.
     func showOutputIfAsked() {
         guard shown == nil, ShownOutput.isAsked(for: standardError.rawValue) else { return }
-        shown = try? ShownOutput([standardOutput.rawValue, standardError.rawValue])
+        shown = ShownOutput([standardOutput.rawValue, standardError.rawValue])
     }
 
     private func endShownOutput() {
@@ -97,6 +99,18 @@ final class ExecutorProcess {
         let start = output.tail.beginRecord(type, flags: flags)
         body(&output.tail)
         output.tail.endRecord(start)
+    }
+
+    func write(_ message: DebugMessage) { write(.serviceMessage, message.encoded.encode) }
+
+    /// Where Python was when a signal ended the process. It has written that behind the journal.
+    var stackAtCrash: String? {
+        guard case .signal? = status else { return nil }
+        var bytes = [UInt8](repeating: 0, count: Limits.stackDumpBytesMax)
+        // The error of the task is still right without a stack.
+        guard case .bytes(let count)? = try? journal.read(into: &bytes, position: Limits.executorJournalBytes)
+        else { return nil }
+        return StackText.format(dump: String(decoding: bytes[..<count], as: UTF8.self)).map { $0 + "\n" }
     }
 
     func kill(because reason: String) {

@@ -85,6 +85,7 @@ extension WorkerLoop {
         }
         switch message.service {
         case Checks.service: parts.checks.take(message.bytes, configuration, store, parts)
+        case DebugMessage.service: try take(fromScheduler: try DebugMessage(decoding: message.bytes))
         case PackageEnvironments.service: packages.reportProgress(true)
         case AccessNote.service, ExecutorRestarts.service:
             try executors.take(message, actors: core.actorCount, over: link.outgoing, now: now) { executor in

@@ -24,6 +24,8 @@ package final class SchedulerLink {
     package private(set) var isDrainConfirmed = false
     /// Whether the scheduler takes references to objects.
     private(set) var takesObjects = false
+    /// It stays true while the connection is interrupted, because the session then loses nothing.
+    private(set) var takesDebugMessages = false
     private(set) var reportAt = Instant.distantFuture
     private var contact = Contact.awaited(giveUpAt: .distantFuture)
     private var adoption = Adoption.settled(disowned: [])
@@ -58,12 +60,14 @@ package final class SchedulerLink {
 
     package func begin(_ session: SessionID, over outgoing: OutgoingLink) {
         (self.session, self.outgoing, isDrainConfirmed, reportAt) = (session, outgoing, false, .distantFuture)
+        takesDebugMessages = false
         if case .ended = contact { contact = .awaited(giveUpAt: .distantFuture) }
     }
 
     package func welcomed(_ welcome: Welcome, now: Instant) {
         (contact, epoch, reportAt) = (.welcome, welcome.epoch, now)
         takesObjects = welcome.fields["objects"]?.flag == true
+        takesDebugMessages = welcome.fields[DebugMessage.service]?.flag == true
         outgoing.retainsFrames = welcome.fields["durability"] != nil
         // This scheduler has given up the old session, and so no longer vouches for its attempts.
         if case .awaited(knownIn: epoch) = adoption { adoption = .awaited(knownIn: Epoch(0)) }
@@ -77,6 +81,7 @@ package final class SchedulerLink {
     package func giveUp(restartAt: Instant) {
         (contact, adoption) = (.ended(restartAt: restartAt), .settled(disowned: []))
         (isDrainConfirmed, takesObjects, reportAt) = (false, false, .distantFuture)
+        takesDebugMessages = false
         outgoing.retainsFrames = false
         _ = outgoing.takeUnrecorded()
     }

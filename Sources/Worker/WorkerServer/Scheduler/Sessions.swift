@@ -136,6 +136,7 @@ extension WorkerLoop {
     @discardableResult private func endSession(keeping kept: Set<AttemptID> = []) -> [AttemptID] {
         values.endSession()
         parts.endSession()
+        dismissDebuggers()
         packages.reportProgress(false)
         return dropAllWaiting(keeping: kept)
     }

@@ -17,6 +17,7 @@ final class SelfWatch {
     }
 
     var output = OutputRelay()
+    var stacks = StackRequests()
     let outcomes = Counter(label: "isthmus_worker_attempts_finished")
 
     private let pause: MemoryPause

@@ -38,14 +38,19 @@ final class ShownOutput: Sendable {
         return unsafe fstat(descriptor, &status) == 0 && status.st_mode & 0o1000 != 0
     }
 
-    init(_ descriptors: [Int32]) throws(PosixError) {
+    init(_ descriptors: [Int32]) {
         // What was released before is a hole. The files are for appending, so their offset is free to use.
         let seekData: Int32 = 3
         sources = descriptors.map { fcntl($0, F_DUPFD_CLOEXEC, 0) }.filter { $0 >= 0 }.map { descriptor in
             let (end, data) = (lseek(descriptor, 0, SEEK_END), lseek(descriptor, 0, seekData))
             return Source(descriptor, from: data < 0 ? end : data)
         }
-        _ = try OSThread(name: "output", stackBytes: 256 << 10) { self.run() }
+        do {
+            try OSThread(name: "output", stackBytes: 256 << 10) { self.run() }.detach()
+        } catch {
+            isOver.store(true, ordering: .relaxed)
+            StandardStream.error.write("[the output of an executor cannot be shown: \(error)]\n")
+        }
     }
 
     /// The executor has ended. The worker may end next, so this waits a moment for the last lines.
@@ -62,7 +67,6 @@ final class ShownOutput: Sendable {
     }
 
     private func run() {
-        pthread_detach(pthread_self())
         while true {
             let isLast = isOver.load(ordering: .relaxed)
             let copied = sources.map { copy($0, isLast: isLast) }

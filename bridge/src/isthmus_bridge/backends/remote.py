@@ -257,6 +257,7 @@ class _Run:
     def run_all(self, *, has_alarm: bool = False, is_alone: bool = True) -> None:
         """Run the calls one after the other."""
         references.given.values = self.given
+        engine_calls.pass_breakpoints()
         results, thread = self.results, threading.get_ident()
         session = sessions.get(self.head.session)
         for index, work in enumerate(self.work):

@@ -127,6 +127,7 @@ class Host:
             traceback.print_exc()
         finally:
             guests.host.actions.clear()
+            guests.host.concurrent = None
             guests.host.attempt, guests.host.actor, guests.host.is_serial = None, None, False
             resident.instance = resident.around = resident.bind = self._checkpoints = None
 

@@ -59,6 +59,7 @@ class House:
     def opened(self) -> Iterator[None]:
         """Take guests."""
         programs.watch()
+        guests.host.concurrent = self.guests
         self.descriptor = _isthmus.begin_hosting(False)
         with _divided(sys.stdout, guests.STDOUT), _divided(sys.stderr, guests.STDERR):
             yield

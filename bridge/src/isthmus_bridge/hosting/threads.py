@@ -15,13 +15,14 @@ import select
 import sys
 import threading
 import time
-from types import CoroutineType
+from types import CoroutineType, TracebackType
 from typing import Any
 
 import _isthmus
 from isthmus_bridge import cancellation, endings
 from isthmus_bridge._limits import IMPORT_STOP_POLL_SECONDS, IMPORT_STOP_SECONDS
 from isthmus_bridge.cancellation import TaskCancelled
+from isthmus_bridge.debugging import stacks
 from isthmus_bridge.hosting.house import House, Loaded, conclude
 from isthmus_bridge.hosting.limits import STUCK_SECONDS, THREAD_IDLE_SECONDS, THREADS_LEFT_MAX
 from isthmus_bridge.runtime import guests
@@ -166,7 +167,10 @@ class _Stops:
             if guest.runner is None or guest.has_noticed or len(_left) >= THREADS_LEFT_MAX:
                 return
             _left.add(guest)
-        self._house.finish(guest, endings.of_error(TaskCancelled(guest.reason)))
+        trace = None
+        for frame in reversed(stacks.frames_of(guest)):
+            trace = TracebackType(trace, frame, frame.f_lasti, frame.f_lineno or 0)
+        self._house.finish(guest, endings.of_error(TaskCancelled(guest.reason).with_traceback(trace)))
 
 
 def _interrupt(guest: Guest, *, waits_for_import: bool) -> bool:

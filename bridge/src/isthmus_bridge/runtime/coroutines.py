@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
@@ -28,9 +29,11 @@ def run(work: Coroutine[Any, Any, Any]) -> Any:
     coroutine.cancel = lambda: loop.call_soon_threadsafe(task.cancel)
     try:
         return loop.run_until_complete(task)
-    except asyncio.CancelledError:
+    except asyncio.CancelledError as error:
         if coroutine.reason:
-            raise TaskCancelled(coroutine.reason) from None
+            # Python 3.10 raises a new error here, whose context has the frames of the coroutine.
+            inner = (error.__context__ or error) if sys.version_info < (3, 11) else error
+            raise TaskCancelled(coroutine.reason).with_traceback(inner.__traceback__) from None
         raise
     finally:
         coroutine.cancel = None

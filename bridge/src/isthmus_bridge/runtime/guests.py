@@ -87,6 +87,8 @@ class _Host:
         """The same if it is an actor, which owns what its calls acquire."""
         self.is_serial = False
         """Whether its guests run one after the other on the main thread, like ordinary tasks."""
+        self.concurrent: dict[int, Guest] | None = None
+        """Its running guests by their tickets, while it takes guests that are not serial."""
         self.actions: list[Callable[[Any], None]] = []
         """See `task_end`."""
 

@@ -1,7 +1,7 @@
 """Runs tasks inside the one that waits for them: in the same process, on top of its stack.
 
 The client inside the waiting task uses this when the scheduler sends it what it waits for; see
-docs/concepts/task-lifecycle.md. The waiting task then finds everything as it has left it.
+docs/reference/task-rules.md. The waiting task then finds everything as it has left it.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import _isthmus
 from isthmus_bridge import calls, cancellation, results
+from isthmus_bridge.debugging import channel
 from isthmus_bridge.executor import CALL, Executor, current
 from isthmus_bridge.runtime import output, programs
 
@@ -27,6 +28,9 @@ __all__ = ["Inner", "Outcome", "run"]
 
 Attempt = tuple[int, int, int]
 """Session, sequence, number."""
+
+_DEBUGGER_POLL_SECONDS = 0.1
+"""How exactly the time in a debugger is left out of a timeout."""
 
 
 class Inner(NamedTuple):
@@ -146,8 +150,13 @@ def _limit_time(inner: Inner) -> Callable[[], None]:
     has_ended = threading.Event()
 
     def supervise() -> None:
-        if has_ended.wait(inner.timeout):
-            return
+        left = inner.timeout
+        while left > 0:
+            began = time.monotonic()
+            if has_ended.wait(min(left, _DEBUGGER_POLL_SECONDS)):
+                return
+            if not channel.is_paused():
+                left -= time.monotonic() - began
         cancellation.stop_inner(inner.attempt, cancellation.TIMED_OUT)
         if not has_ended.wait(inner.grace):
             # As for every task that does not stop. The waiting task runs again, and this one gets a process

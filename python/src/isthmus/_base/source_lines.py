@@ -24,7 +24,7 @@ def with_source(traceback: str) -> str:
     for number, line in enumerate(lines):
         made.append(line)
         frame = _FRAME.match(line.rstrip("\n"))
-        if frame is None or not line.endswith("\n") or not _is_ours(frame[2]):
+        if frame is None or not line.endswith("\n") or not is_ours(frame[2]):
             continue
         following = lines[number + 1] if number + 1 < len(lines) else ""
         if following.startswith(frame[1] + "  ") and not _FRAME.match(following.rstrip("\n")):
@@ -35,7 +35,7 @@ def with_source(traceback: str) -> str:
     return "".join(made)
 
 
-def _is_ours(file: str) -> bool:
+def is_ours(file: str) -> bool:
     """Whether the code is from this process: from its main script, or from no file at all."""
     if file == getattr(sys.modules.get("__main__"), "__file__", None):
         return True

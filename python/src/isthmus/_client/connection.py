@@ -25,7 +25,7 @@ from .._future_owner import debugging
 from .._graph import asks_for_native_workers
 from .._graph import run as _run  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
 from .._link.outage import Timeout
-from .._link.output import Forwarder, is_watched
+from .._link.output import Forwarder, is_interactive, is_watched
 from .._map import feed as _feed  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
 from .._outcomes import surveyors
 from .._owner import engine_of
@@ -138,7 +138,11 @@ class Connection:
         hello |= introduction(address, given.name, given.lease, given.durability, given.is_detached)
         if given.discards:
             hello["discard"] = True
+        if not given.is_detached and is_interactive():
+            hello["debugging"] = True
         engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, given.reconnect_timeout)
+        if "debugging" in hello:
+            engine.link.receiver.when_debugged = lambda record: engine.later(partial(_debug, engine, record))
         if given.renews:
             engine.link.ending.renews = True
             engine.link.search.expect_restarts()
@@ -263,6 +267,12 @@ def _send_main_by_value() -> None:
     # In the parent process, this is only another name for `__main__`.
     if main is not None and main.__name__ == "__mp_main__":
         cloudpickle.register_pickle_by_value(main)
+
+
+def _debug(engine: Engine, record: bytes) -> None:
+    from . import debug_console
+
+    debug_console.take(engine, record)
 
 
 def _output(engine: Engine, **arguments: object) -> Any:

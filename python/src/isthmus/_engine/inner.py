@@ -1,6 +1,6 @@
 """Runs the tasks that the running task waits for, if the scheduler sends them here.
 
-It does so when too many tasks of the worker wait for others; see docs/concepts/task-lifecycle.md. Only the
+It does so when too many tasks of the worker wait for others; see docs/reference/task-rules.md. Only the
 main thread of an executor runs tasks, so it runs these as well, while it waits.
 """
 

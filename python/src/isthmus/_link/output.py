@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 import threading
 import time
@@ -31,6 +32,12 @@ def is_watched() -> bool:
     except (AttributeError, ValueError):
         # There is no such stream, or it was closed.
         return False
+
+
+def is_interactive() -> bool:
+    """Whether a person could answer a debugger here."""
+    has_terminal = os.isatty(0) and (os.isatty(1) or os.isatty(2))
+    return (has_terminal or hasattr(_shell(), "kernel")) and os.environ.get("PYTHONBREAKPOINT") != "0"
 
 
 def _shell() -> Any:

@@ -74,6 +74,8 @@ class Receiver:
         self._definition: Received | None = None
         #: Prints the output of tasks, if this was requested.
         self.forwarder: Forwarder | None = None
+        #: Called with each message of a debugger, if the hello has asked for them.
+        self.when_debugged: Callable[[bytes], None] | None = None
         #: Called with the outcome of each task that was refused.
         self.when_refused: Callable[[wire.OutcomeHead], None] | None = None
 
@@ -166,6 +168,8 @@ class Receiver:
             self._suspension.take(*wire.decode_report(frame, record, attachments))
         elif record.type == wire.DIRECT_OFFER and ledger.direct is not None:
             ledger.direct.offered(frame[record.start : record.end])
+        elif record.type == wire.SERVICE_MESSAGE and self.when_debugged is not None:
+            self.when_debugged(frame[record.start : record.end])
         elif record.type == wire.BACKENDS:
             ledger.backends = wire.decode_backends(frame, record)
         elif record.type in (wire.MEMORY_REPORT, wire.BATCH_REPORT):

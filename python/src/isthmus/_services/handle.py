@@ -34,6 +34,13 @@ def calls_of(client: Owner, service: str) -> Calls:
 
 def calls_in(engine: Engine, service: str, *, is_of_task: bool) -> Calls:
     """Like `calls_of`. `is_of_task` counts only if the table is new."""
+    calls = table_of_calls(engine, is_of_task=is_of_task)
+    calls.check(service)
+    return calls
+
+
+def table_of_calls(engine: Engine, *, is_of_task: bool) -> Calls:
+    """Like `calls_in`, also for a client that takes no new work."""
     ledger = engine.ledger
     if ledger.calls is None:
         with ledger.outbox_lock:
@@ -41,7 +48,6 @@ def calls_in(engine: Engine, service: str, *, is_of_task: bool) -> Calls:
                 ledger.calls = Calls(engine, is_of_task=is_of_task)
     calls = ledger.calls
     assert isinstance(calls, Calls)
-    calls.check(service)
     return calls
 
 

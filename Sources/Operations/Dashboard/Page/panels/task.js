@@ -35,7 +35,7 @@ function output(text) {
     return h("pre", { tabindex: 0, onscroll, updated }, text);
 }
 
-function render({ story }) {
+function render({ story, stack }) {
     const { task } = story;
     const other = (id) => h("div", link("task", { id }, h("code", id)));
     const text = (stream) =>
@@ -65,6 +65,7 @@ function render({ story }) {
     const told = h(".story", h("p", story.summary), story.details.map((line) => h("p.muted", line)));
     return [
         card(task.name, h(".body", told, about), stateBadge(task)),
+        task.state === "running" && stack && card("Stack", output(stack.stack)),
         Object.entries(STREAMS).map(([stream, title]) => text(stream) && card(title, output(text(stream)))),
         card("Attempts", attempts),
     ];
@@ -74,7 +75,8 @@ export default {
     name: "task",
     title: "Task",
     parent: "tasks",
-    views: ({ id }) => ({ story: query("task", { id }) }),
+    views: ({ id }) => ({ story: query("task", { id }), stack: query("stack", { id }) }),
+    optional: ["stack"],
     tools: (_, { story }) => story && cancelButton(story.task),
     render,
 };

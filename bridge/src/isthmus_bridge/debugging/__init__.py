@@ -1,0 +1,1 @@
+"""Stacks and breakpoints of running tasks; see docs/internals/debugging.md."""

@@ -1,0 +1,75 @@
+"""Prepares an executor to tell its stacks, and to send `breakpoint()` to the task's client."""
+
+from __future__ import annotations
+
+import faulthandler
+import functools
+import os
+import signal
+import sys
+from typing import TYPE_CHECKING, Any, Final
+
+import _isthmus
+from isthmus_bridge.debugging import channel
+from isthmus_bridge.runtime.after_import import after_import
+
+if TYPE_CHECKING:
+    from types import FrameType
+
+#: A real-time signal that libraries do not use. Only a child process gets it; see `cpython_raise_in_child`.
+_DUMP_SIGNAL: Final = signal.NSIG - 8
+#: `faulthandler.enable` covers only the signals of crashes.
+_FATAL_SIGNALS: Final = (signal.SIGTERM, signal.SIGQUIT, signal.SIGXCPU)
+_EXECUTOR: Final = os.getpid()
+_PASSED_KEPT_MAX: Final = 1_024
+
+_passed: Final[set[object]] = set()
+"""The breakpoints that attempts have passed, so that one in a loop is asked about and logged only once."""
+
+
+def install() -> None:
+    """Call this once, before the executor records the state that it restores after tasks."""
+    dumps = _isthmus.listen_for_debugging(channel.receive, _DUMP_SIGNAL)
+    if dumps >= 0:
+        faulthandler.register(_DUMP_SIGNAL, dumps)
+        for number in _FATAL_SIGNALS:
+            if signal.getsignal(number) is signal.SIG_DFL:
+                faulthandler.register(number, dumps, chain=True)
+        # With PYTHONFAULTHANDLER, the stack of a crash is in the task's output.
+        if not faulthandler.is_enabled():
+            faulthandler.enable(dumps)
+        os.register_at_fork(after_in_child=functools.partial(_leave_dumps, dumps))
+    after_import("pdb", _adapt)
+
+
+def _leave_dumps(dumps: int) -> None:
+    """The worker would take the stack of a forked child for that of the executor."""
+    if os.getppid() == _EXECUTOR:
+        nowhere = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(nowhere, dumps, inheritable=False)
+        os.close(nowhere)
+
+
+def _adapt(pdb: Any) -> None:
+    """`breakpoint()` calls `pdb.set_trace`, unless PYTHONBREAKPOINT names another function or none."""
+
+    @functools.wraps(pdb.set_trace)
+    def set_trace(*, header: str | None = None, commands: list[str] | None = None) -> None:
+        _stop_at(sys._getframe(1), header, commands or [])
+
+    pdb.set_trace = set_trace
+
+
+def _stop_at(frame: FrameType, header: str | None, commands: list[str]) -> None:
+    from isthmus_bridge.debugging import debugger
+
+    has_own_input = getattr(sys.stdin, "name", None) not in ("<stdin>", os.devnull)
+    if has_own_input and os.getpid() == _EXECUTOR and not channel.is_paused():
+        sys.modules["pdb"].Pdb(skip=["isthmus_bridge.*"]).set_trace(frame)
+        return
+    attempt = debugger.current_attempt() if os.getpid() == _EXECUTOR else None
+    place = attempt, frame.f_code, frame.f_lineno
+    if place not in _passed and not debugger.start(frame, attempt, header, commands):
+        if len(_passed) >= _PASSED_KEPT_MAX:
+            _passed.clear()
+        _passed.add(place)
