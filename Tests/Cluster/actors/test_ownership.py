@@ -1,4 +1,4 @@
-"""Who owns a task, a lock, a stream and a program; see docs/concepts/ownership.md."""
+"""Who owns a task, a lock, a stream and a program; see docs/concepts/failures.md."""
 
 from __future__ import annotations
 

@@ -12,7 +12,8 @@ from kit.lab import connect, open_lab
 
 import isthmus
 
-GUIDES = [page for page in sorted((ROOT / "docs/guides").glob("*.md")) if "\n>>> " in page.read_text()]
+PAGES = [page for folder in ("guides", "graphs") for page in sorted((ROOT / "docs" / folder).glob("*.md"))]
+GUIDES = [page for page in PAGES if "\n>>> " in page.read_text()]
 
 
 @pytest.fixture(scope="module")

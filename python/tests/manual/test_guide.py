@@ -37,7 +37,10 @@ def test_the_examples_are_found() -> None:
 # `make test` runs the guides from a laptop, in Tests/Cluster/hosts.
 @pytest.mark.parametrize(
     "page",
-    [pytest.param(page, marks=pytest.mark.long if page.parent.name == "guides" else ()) for page in PAGES],
+    [
+        pytest.param(page, marks=pytest.mark.long if page.parent.name in ("guides", "graphs") else ())
+        for page in PAGES
+    ],
     ids=lambda page: page.stem,
 )
 def test_the_examples_of_a_page(page: Path) -> None:

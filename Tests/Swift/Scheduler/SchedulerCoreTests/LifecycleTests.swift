@@ -2,11 +2,11 @@ import Foundation
 import SchedulerCore
 import Testing
 
-/// docs/concepts/task-lifecycle.md must show the transitions that the code allows. `BLESS=1` updates the
+/// docs/internals/task-lifecycle.md must show the transitions that the code allows. `BLESS=1` updates the
 /// diagram.
 @Suite struct LifecycleTests {
     private static let page = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "../../../../docs/concepts/task-lifecycle.md").standardizedFileURL
+        .appending(path: "../../../../docs/internals/task-lifecycle.md").standardizedFileURL
 
     @Test func theDocumentedTransitionsAreThoseOfTheCode() throws {
         let text = try String(contentsOf: Self.page, encoding: .utf8)

@@ -5,7 +5,7 @@ import TaskModel
 import TestSupport
 import Testing
 
-/// The rows of the table in docs/concepts/durability.md: what happens when Redis fails.
+/// The rows of the table in docs/reference/durability.md: what happens when Redis fails.
 @Suite(.enabled(if: Needs.redis)) struct RedisFaultTests {
     @Test func aRestartWithFsyncLosesNothing() throws {
         let redis = try RedisServer(RedisServer.durable)
