@@ -93,7 +93,7 @@ def test_an_operator_follows_a_task_from_the_stream_and_steps_in(cluster, page, 
     expect(page.get_by_role("tooltip")).to_contain_text("running for")
     page.locator("canvas").click(position=end)
     expect(page.locator(".facts")).to_contain_text(str(future.task_id))
-    expect(page.locator("pre")).to_have_text("half way")
+    expect(page.locator("pre")).to_contain_text(["in print_and_wait", "half way"])
     button(page, "Cancel").click()
     button(page, "Cancel task").click()
     expect(page.locator(".story")).to_contain_text("cancelled")

@@ -11,6 +11,7 @@ from pathlib import Path
 import nbformat
 import pytest
 from client_support import HERE, ROOT, eventually
+from jupyter_client import BlockingKernelClient
 from nbclient import NotebookClient
 from nbclient.exceptions import CellExecutionError
 from traitlets.config import Config
@@ -206,3 +207,35 @@ def test_client_and_future_are_shown_as_html(notebook: Notebook) -> None:
 def test_output_of_tasks_is_shown_in_their_cell(notebook: Notebook) -> None:
     for number in range(3):
         assert notebook.run(f"client.submit(print, {number}).result()").strip() == f"[print] {number}"
+
+
+def test_a_breakpoint_in_a_task_prompts_in_the_running_cell(notebook: Notebook) -> None:
+    notebook.run("def f(x):\n    breakpoint()\n    x += 1  # from the cell\n    return x")
+    # This front end takes no input, like one that runs a notebook unattended.
+    assert notebook.run("client.submit(f, 1).result()").count("passed the breakpoint") == 1
+    front = BlockingKernelClient()
+    front.load_connection_info(notebook.client.km.get_connection_info())
+    front.start_channels()
+    front.wait_for_ready(CELL_SECONDS)
+
+    def run(source, *lines):
+        shown, left = [], list(lines)
+        reply = front.execute_interactive(
+            source,
+            allow_stdin=True,
+            stop_on_error=False,
+            timeout=CELL_SECONDS,
+            output_hook=lambda message: shown.append(message["content"].get("text", "")),
+            stdin_hook=lambda _: notebook.interrupt() if (line := left.pop(0)) is None else front.input(line),
+        )
+        return reply["content"].get("ename") or "".join(shown)
+
+    try:
+        text = run("print('value', client.submit(f, 1).result())", "l", "x = 10", "c")
+        assert "# from the cell" in text
+        assert "value 11" in text
+        assert run("client.submit(f, 1).result()", None) == "KeyboardInterrupt"
+        assert "mine" in run("print(input())", "mine")
+        assert "value 3" in run("print('value', await client.submit(f, 2))", "c")
+    finally:
+        front.stop_channels()

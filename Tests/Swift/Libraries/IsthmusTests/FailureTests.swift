@@ -30,6 +30,21 @@ import Testing
         #expect(try await task.outcome.status == .exception)
     }
 
+    @Test func `A running task, a timeout and a crash show the stack`() async throws {
+        let client = try await SharedCluster.client
+        let source = "import os, time\ndef naps():\n    time.sleep(600)\ndef aborts():\n    os.abort()\n"
+        let naps = TaskFunction.python(source: source, name: "naps")
+        let running = try await client.submit(naps, as: Int.self)
+        while try await !running.stack().contains("line 3, in naps") { try #require(!running.isDone) }
+        running.cancel()
+        _ = try await running.outcome
+        #expect(try await running.stack().contains("has ended"))
+        let late = try await client.submit(naps, as: Int.self, options: TaskOptions(timeout: .seconds(1)))
+        #expect("\(try #require(await error(of: late)))".contains("line 3, in naps"))
+        let crashed = try await client.submit(.python(source: source, name: "aborts"), as: Int.self)
+        #expect("\(try #require(await error(of: crashed)))".contains("line 5, in aborts"))
+    }
+
     @Test func `Swift errors carry type and message`() async throws {
         let client = try await SharedCluster.client
         let task = try await client.submit(.swift("throws"), "no luck", as: Int.self)
