@@ -62,6 +62,13 @@ def test_exceptions_keep_their_class_and_traceback(client: TaskView) -> None:
     assert "isthmus_bridge" not in text
 
 
+@pytest.mark.engines("dask", "celery")
+def test_a_breakpoint_is_logged_and_passed(client: TaskView) -> None:
+    future = client.submit(function_of_main("def f():\n    breakpoint()\n    return 1", "f"))
+    assert future.result(SECONDS) == 1
+    assert ":2 in f, because the debugger works only on the workers of Isthmus" in future.output.stderr
+
+
 def test_output_and_logs_belong_to_their_task(client: TaskView) -> None:
     def say(number: int) -> None:
         import logging
