@@ -19,7 +19,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 #: joblib's tests of its other backends would not use Isthmus.
 OF_JOBLIB = ["test/test_parallel.py"], ["-k", "not threading and not multiprocessing and not sequential"]
-#: Tests of how loky works, with what they expect. docs/guides/scikit-learn.md has the differences.
+#: Tests of how loky works, with what they expect. docs/guides/machine-learning.md has the differences.
 OF_LOKY = {
     "test_auto_memmap_on_arrays_from_generator": "an array arrives as np.memmap",
     "test_memmapping_leaks": "an array arrives as np.memmap, from a file in temp_folder",

@@ -1,7 +1,7 @@
 """A backend of your own: a pool of processes with limited memory.
 
 A call that needs more gets a `MemoryError`, instead of bringing down the machine. The address of the backend
-is `limited?slots=4&gigabytes=2`. docs/guides/own-backend.md lists the rules for its methods.
+is `limited?slots=4&gigabytes=2`. docs/internals/backends.md lists the rules for its methods.
 """
 
 import pickle

@@ -1,6 +1,6 @@
 """Offers an engine to a cluster: `python -m isthmus.backend_worker ray://head:10001 --scheduler ipc:///...`.
 
-It joins the cluster as a worker while the engine is available. docs/deploy/engines.md describes the
+It joins the cluster as a worker while the engine is available. docs/guides/engines.md describes the
 addresses.
 """
 

@@ -254,7 +254,7 @@ extension TaskOptions {
         /// `{"runtime_env": {…}}` for Ray. Such a task never runs elsewhere. See docs/reference/backends.md.
         public var backendOptions: String?
         /// Makes the task, actor, interpreter or command a driver of "ray", "dask" or "celery": its own calls
-        /// of that library reach the engine that the cluster knows. See docs/guides/drivers.md.
+        /// of that library reach the engine that the cluster knows. See docs/guides/engines.md.
         public var drives: String?
 
         /// Makes a placement. Parameters that are omitted place no restriction.

@@ -1,4 +1,4 @@
-// What `--isthmus-signatures` prints as JSON. See docs/reference/swift-signatures.md.
+// What `--isthmus-signatures` prints as JSON. See docs/internals/swift-signatures.md.
 
 /// The form of a type's values.
 struct Shape: Encodable {

@@ -10,7 +10,7 @@ extension Limits {
     static let poolNameBytesMax = 23
 }
 
-/// Reads the file of `--autoscale`; see docs/reference/scaling.md.
+/// Reads the file of `--autoscale`; see docs/deploy/scaling.md.
 enum ScalingFile {
     static func read(_ file: SettingsTable, _ site: ScalingSite) throws(SettingsError)
         -> AutoscalerConfiguration

@@ -1,4 +1,4 @@
-"""Asks an executable for its signatures. docs/reference/swift-signatures.md has the format."""
+"""Asks an executable for its signatures. docs/internals/swift-signatures.md has the format."""
 
 from __future__ import annotations
 
