@@ -79,9 +79,11 @@ docs: ## build the manual as a site in .build/site
 	@dev/setup.sh --docs
 	@.venv/bin/mkdocs build --strict --site-dir .build/site
 
-docc: setup ## build the reference of the Swift API in .build/Isthmus.doccarchive
+docc: setup ## build the reference of the Swift API, and the site with it
 	@dev/build-products.sh EmbeddedService
 	@dev/docc.sh
+	@$(MAKE) --no-print-directory docs
+	@echo 'The Swift reference needs a server: python3 -m http.server -b 127.0.0.1 -d .build/site'
 
 setup-bench: setup-tests ## also build and install what the benchmarks need, in .venv-bench
 	@dev/bench.sh --install

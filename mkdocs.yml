@@ -15,6 +15,36 @@ markdown_extensions:
   - toc: {permalink: true}
   - codehilite: {guess_lang: false, noclasses: true}
 
+hooks: [dev/site_hooks.py]
+plugins:
+  - search
+  - mkdocstrings:
+      handlers:
+        python:
+          paths: [python/src, bridge/src]
+          options:
+            # The site builds from the source alone, without importing it.
+            allow_inspection: false
+            preload_modules: [isthmus_bridge]
+            extensions: [dev/api_reference.py]
+            docstring_style: google
+            # Docstrings describe keywords that a signature has as `**options`.
+            docstring_options: {warn_unknown_params: false, warn_missing_types: false}
+            docstring_section_style: list
+            filters: ["!^_", "^__call__$"]
+            inherited_members: true
+            members_order: source
+            heading_level: 3
+            show_root_heading: true
+            show_source: false
+            show_bases: false
+            show_labels: false
+            show_overloads: false
+            show_attribute_values: false
+            separate_signature: true
+            show_signature_annotations: true
+            line_length: 90
+
 # With --strict, each warning fails the build.
 validation:
   omitted_files: warn
@@ -24,168 +54,100 @@ validation:
 
 nav:
   - Contents: index.md
-  - install.md
-  - quickstart.md
-  - upgrading.md
-  - performance.md
-  - Write a Python program:
+  - Start:
+      - install.md
+      - quickstart.md
+      - upgrading.md
+  - Python:
       - guides/python-client.md
-      - guides/asyncio.md
-      - guides/notebooks.md
       - guides/code.md
-      - guides/packages.md
-  - Use Swift and Python together:
+      - guides/concurrency.md
+  - Swift and Python:
       - guides/swift-client.md
       - guides/swift-service.md
       - guides/python-objects.md
-      - guides/bindings.md
       - guides/swift-functions.md
-      - guides/typed-swift-functions.md
-      - guides/swift-actors.md
-  - Control how tasks run:
-      - guides/graphs.md
+      - guides/bindings.md
+  - Tasks:
+      - guides/debugging.md
       - guides/retries.md
+      - guides/graphs.md
       - guides/resources.md
-      - guides/nested-tasks.md
-  - Run more than functions:
-      - guides/concurrency.md
       - guides/actors.md
       - guides/streams.md
       - guides/commands.md
-  - Move and keep data:
-      - guides/large-values.md
-      - guides/files.md
-      - guides/cache.md
-      - guides/cached-tasks.md
-      - guides/dask.md
-  - Run work in the background:
-      - guides/jobs.md
-      - guides/background-jobs.md
-      - guides/schedules.md
-  - Exchange messages:
+      - guides/tracing.md
+  - Background work and messages:
+      - Background work: guides/jobs.md
       - guides/queues.md
-      - guides/coordination.md
-      - guides/broker-transports.md
-      - guides/grpc.md
-  - Work with Ray, Dask or Celery:
-      - guides/moving.md
-      - guides/drivers.md
-      - guides/hosted.md
-      - guides/backends.md
-      - guides/engine-objects.md
+      - Queues over gRPC and Redis: guides/grpc.md
+  - Ray, Dask and Celery:
+      - Using an engine: guides/engines.md
+      - guides/dask.md
+      - guides/ray.md
       - guides/celery.md
-      - guides/own-backend.md
-  - Train and apply models:
-      - guides/scikit-learn.md
-      - guides/optuna.md
-      - guides/batch-inference.md
+  - Data:
+      - guides/large-values.md
+      - guides/cached-tasks.md
+      - guides/cache.md
+      - guides/files.md
+  - Machine learning:
+      - guides/machine-learning.md
       - guides/gangs.md
       - guides/pipelines.md
-  - Analyse networks of nodes and edges:
-      - guides/graph-analytics.md
-      - guides/graph-files.md
-      - guides/networkx.md
-      - guides/hypergraphs.md
-      - guides/swift-graphs.md
-  - Draw large data:
-      - guides/rendering.md
-      - guides/maps.md
-      - guides/drawing-graphs.md
-  - Observe your tasks:
-      - guides/tracing.md
-      - guides/metrics.md
-  - Deploy:
+  - Deployment:
       - deploy/cluster.md
-      - deploy/new-code.md
-      - deploy/doctor.md
       - deploy/security.md
       - deploy/durable-state.md
-      - deploy/engines.md
-      - deploy/scaling.md
-      - deploy/outages.md
-      - deploy/membership.md
       - deploy/files.md
       - deploy/monitoring.md
-      - deploy/dashboard.md
       - deploy/alerts.md
-      - deploy/workers.md
+      - deploy/scaling.md
+      - deploy/network.md
   - Concepts:
       - concepts/overview.md
-      - concepts/task-lifecycle.md
-      - concepts/ownership.md
+      - concepts/failures.md
       - concepts/scheduling.md
-      - concepts/durability.md
-      - concepts/executors.md
+  - API reference:
+      - api/index.md
+      - api/client.md
+      - api/tasks.md
+      - api/options.md
+      - api/actors.md
+      - api/background.md
+      - api/services.md
+      - api/integrations.md
+      - api/errors.md
+      - api/swift.md
+      - api/parity.md
   - Reference:
-      - reference/options.md
-      - reference/values.md
       - reference/commands.md
-      - reference/json.md
-      - reference/errors.md
       - reference/limits.md
       - reference/glossary.md
       - reference/versions.md
+      - reference/python-client.md
+      - reference/task-rules.md
+      - reference/executors.md
+      - reference/packages.md
+      - reference/swift-client.md
+      - reference/values.md
+      - reference/bindings.md
+      - reference/object-stores.md
+      - reference/cache.md
+      - reference/jobs.md
+      - reference/broker.md
+      - reference/backends.md
+      - Drivers and other engine rules: reference/engines.md
+      - reference/durability.md
       - reference/metrics.md
       - reference/views.md
-      - reference/scaling.md
-      - reference/python-client.md
-      - reference/swift-client.md
-      - reference/swift-in-a-server.md
-      - reference/python-objects.md
-      - reference/bindings.md
-      - reference/swift-signatures.md
-      - reference/object-stores.md
-      - reference/backends.md
-      - reference/drivers.md
-      - reference/dask.md
-      - reference/celery.md
-      - reference/batches.md
-      - reference/broker.md
-      - reference/cache.md
-      - reference/cached-code.md
-      - reference/packages.md
-      - reference/graph-files.md
-      - reference/graph-formats.md
-      - reference/grpc.md
-      - reference/parity.md
-  - Measurements:
-      - performance/tasks.md
-      - performance/overhead.md
-      - performance/swift.md
-      - performance/engines.md
-      - performance/large-values.md
-      - performance/durability.md
-      - performance/queues.md
-      - performance/actors.md
-      - performance/cache.md
-      - performance/ml.md
-      - performance/graphs.md
-      - performance/rendering.md
-      - performance/monitoring.md
-      - performance/scaling.md
-      - performance/scheduler.md
-      - performance/testing.md
-      - performance/measuring.md
-  - Internals:
-      - internals/architecture.md
-      - internals/code-tour.md
-      - internals/testing.md
-      - internals/simulation.md
-      - internals/build.md
-      - internals/python-packages.md
-      - internals/transport.md
-      - internals/wire-protocol.md
-      - internals/context.md
-      - internals/values.md
-      - internals/services.md
-      - internals/shared-executors.md
-      - internals/direct-calls.md
-      - internals/drivers.md
-      - internals/python-objects.md
-      - internals/cache.md
-      - internals/redis-broker.md
-      - internals/operations.md
-      - internals/gossip.md
-      - internals/user-metrics.md
-      - internals/state-formats.md
-      - internals/hosting-python.md
+  - More:
+      - graphs/index.md
+      - performance.md
+      - internals/index.md
+
+# The three pages under "More" list these, which Tests/Tidy/test_contents.py checks.
+not_in_nav: |
+  /graphs/
+  /performance/
+  /internals/

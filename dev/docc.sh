@@ -2,7 +2,7 @@
 # Builds the reference of the Swift API with DocC, after `dev/build-products.sh EmbeddedService`. This needs
 # no plugin, which each package that depends on Isthmus would have to fetch.
 #
-#   dev/docc.sh [ARCHIVE]   default: .build/Isthmus.doccarchive
+#   dev/docc.sh [ARCHIVE]   default: .build/Isthmus.doccarchive, which `make docs` copies to /swift
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -18,4 +18,5 @@ done
     -experimental-allowed-reexported-modules=Isthmus,IsthmusLifecycle -skip-synthesized-members \
     -output-dir "$graphs"
 "$tools/docc" convert Sources/Libraries/IsthmusEmbedded/IsthmusEmbedded.docc --warnings-as-errors \
+    --hosting-base-path "${SITE_PATH:-}/swift" \
     --additional-symbol-graph-dir "$graphs" --output-path "${1:-.build/Isthmus.doccarchive}"

@@ -162,7 +162,7 @@ install_requirements() {
     local stamp=.venv/.$1-requirements-installed
     [ "$1/requirements.txt" -nt "$stamp" ] || return 0
     say "Installing $1/requirements.txt into .venv"
-    pip_install --no-compile -r "$1/requirements.txt"
+    "${2:-pip_install}" --no-compile -r "$1/requirements.txt"
     compile_packages
     touch "$stamp"
 }
@@ -179,7 +179,7 @@ install_quick_requirements() {
 }
 
 case $mode in
---docs) install_requirements docs ;;
+--docs) install_requirements docs pip_install_pinned ;;
 --quick-tests | --tests | --retry)
     if [ "$mode" = --quick-tests ]; then install_quick_requirements; else install_requirements dev; fi
     # shellcheck source=dev/setup-tests.sh

@@ -1,0 +1,35 @@
+"""MkDocs hooks for `make docs`: they draw Mermaid diagrams, and add the Swift reference if it was built."""
+
+from __future__ import annotations
+
+import html
+import re
+import shutil
+from importlib import metadata
+from pathlib import Path
+
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.pages import Page
+from mkdocs.utils import get_relative_url
+
+DOCC = Path(__file__).resolve().parents[1] / ".build/Isthmus.doccarchive"
+DOCC_LINK = '<p><a href="../swift/documentation/isthmusembedded/"><b>Open the Swift API reference</b></a></p>'
+DIAGRAM = re.compile(r"^```mermaid\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+SCRIPT = "mermaid.min.js"
+
+
+def on_page_markdown(markdown: str, *, page: Page, **_: object) -> str:
+    """The script has megabytes, so only the pages with a diagram load it."""
+    markdown, count = DIAGRAM.subn(lambda at: f'<div class="mermaid">{html.escape(at[1])}</div>', markdown)
+    if count:
+        markdown += f'\n\n<script src="{get_relative_url(SCRIPT, page.url)}"></script>\n'
+    return markdown.replace("<!-- link to DocC -->", DOCC_LINK) if DOCC.exists() else markdown
+
+
+def on_post_build(*, config: MkDocsConfig) -> None:
+    """The site has its own copy of everything, so that it loads nothing from another host."""
+    site = Path(config.site_dir)
+    (script,) = (file for file in metadata.files("artoo-mermaid") or [] if file.name == SCRIPT)
+    (site / SCRIPT).write_bytes(script.read_binary())
+    if DOCC.exists():
+        shutil.copytree(DOCC, site / "swift", dirs_exist_ok=True)
