@@ -70,7 +70,7 @@ struct StackRequests {
             let threads = StackText.format(dump: message.text)
             text =
                 "Python does not answer, probably because compiled code holds the GIL.\n"
-                + (threads ?? "No thread has frames of the task's Python code.")
+                + (threads ?? "No frames of the task's Python code could be read.")
         }
         guard let place = open.firstIndex(where: { $0.question == message.reply(.stackRequest) }) else { return }
         answer(open.remove(at: place).question, text, of: process, link)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import faulthandler
 import functools
 import os
@@ -38,16 +39,16 @@ def install() -> None:
         # With PYTHONFAULTHANDLER, the stack of a crash is in the task's output.
         if not faulthandler.is_enabled():
             faulthandler.enable(dumps)
-        os.register_at_fork(after_in_child=functools.partial(_leave_dumps, dumps))
+        os.register_at_fork(after_in_child=functools.partial(_leave_dumps, dumps, os.fstat(dumps)))
     after_import("pdb", _adapt)
 
 
-def _leave_dumps(dumps: int) -> None:
+def _leave_dumps(dumps: int, file: os.stat_result) -> None:
     """The worker would take the stack of a forked child for that of the executor."""
-    if os.getppid() == _EXECUTOR:
-        nowhere = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nowhere, dumps, inheritable=False)
-        os.close(nowhere)
+    # A task may have closed the descriptor, or used its number again.
+    with contextlib.suppress(OSError), open(os.devnull, "wb", buffering=0) as nowhere:
+        if os.path.samestat(os.fstat(dumps), file):
+            os.dup2(nowhere.fileno(), dumps, inheritable=False)
 
 
 def _adapt(pdb: Any) -> None:

@@ -6,6 +6,7 @@ and its arguments in the field for the value. A value therefore frees both witho
 
 from __future__ import annotations
 
+import contextlib
 import weakref
 from collections.abc import Sequence
 from typing import Any, TypeAlias
@@ -37,9 +38,11 @@ class Budget:
 
     def charge(self, content: Any, size: int) -> Charged | str:
         """Keep the content if there is room."""
-        while self._freed:
-            returned = self._sizes.pop(self._freed.pop())
-            self._left += returned
+        # Another thread may take the last one first.
+        with contextlib.suppress(IndexError):
+            while self._freed:
+                returned = self._sizes.pop(self._freed.pop())
+                self._left += returned
         if size > self._left:
             return "large"
         charged = Charged(content)
