@@ -18,7 +18,15 @@ WORLDS = {
     r"Sources/\w+/\w+/Objects/|.*/(Lineage|Recomputation|Uploads)\.swift": ["objects"],
     r"Sources/Storage/StateStore/Journal/": ["journal"],
     r"Sources/Storage/StateStore/|.*/AttachedTasks\.swift": ["failover"],
-    r".*/(SchedulerServer/(State|Batches)|SchedulerCore/Facts)/": ["failover", FIRST_WORLD, "objects"],
+    r".*/SchedulerServer/\w+/(ChunkSender|ClientValues|Lineages|ObjectTables|Staging|StoreTraffic|Tickets)": [
+        "objects"
+    ],
+    r".*/SchedulerCore/Facts/|.*/SchedulerServer/(State|Recovery)/|.*/SchedulerServer/\w+/"
+    r"(Batch|JobTasks|Leadership|LeftSessions|Recorder|ReturningWorkers|Sessions|SnapshotOptions)": [
+        "failover",
+        FIRST_WORLD,
+        "objects",
+    ],
     r".*/SchedulerLink\.swift": ["objects", "failover", FIRST_WORLD],
     r"Sources/Worker/WorkerCore/|.*/Backends/": [FIRST_WORLD],
     r"": [FIRST_WORLD, "failover", "objects"],

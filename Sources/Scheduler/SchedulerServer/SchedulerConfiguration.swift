@@ -55,7 +55,7 @@ package struct SchedulerConfiguration: Sendable {
     package var resultsExpiry: Interval? = Limits.resultsExpiry
     /// The number of sessions that batches keep without their clients; nil for the default.
     package var askedLeftSessionsMax: Int?
-    /// The bound of `Payloads.swift`; nil for one that follows from the other sizes.
+    /// The bound of `TaskLedger.swift`; nil for one that follows from the other sizes.
     package var askedKeptBytesMax: Int?
     /// Whether entries of the state that cannot be read are skipped.
     package var repairsState = false

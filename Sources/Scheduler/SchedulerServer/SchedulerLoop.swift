@@ -1,17 +1,8 @@
 // The loop of the scheduler. Each turn takes all waiting frames and passes them to the core, lets the core
 // decide once, runs the resulting actions, and flushes. Then the loop sleeps. The core makes the decisions,
-// and the acceptor moves the bytes. Everything between them is done by parts (see `Part`), in the folders:
-//
-//     Incoming/  converts records of peers to events of the core, and stores their payloads in the tables
-//     Tables/    what the server stores in addition to the core, by the core's handles
-//     Actions/   converts actions of the core to records for peers
-//     Objects/   large values, which stay in the stores of workers
-//     State/     what the store keeps, and how a standby takes over with it
-//     Batches/   sessions that are kept without their clients
-//     Hosting/   the hook for the services, which stand beside the scheduler
-//     Control/   answers the requests of operators
-//     Watching/  the hook for the monitor
-//     Scaling/   the hook for the autoscaler
+// and the acceptor moves the bytes. Everything between them is done by parts. Each folder has one part, which
+// makes the folder's other classes, and can call only the parts that `init` makes before it. See "The parts
+// of the scheduler" in docs/internals/architecture.md.
 
 import ChunkTransport
 import Logging
@@ -28,101 +19,62 @@ package import TaskModel
 package struct SchedulerLoop: ~Copyable {
     private let tables: Tables
     private let acceptor: Acceptor
-    private let leadership: Leadership
-    private let recovery: Recovery
-    private let input: PeerInput
-    private let outcomes: OutcomeWriter
-    private let outbox: Outbox
-    private let results: BatchResults
-    private let hosting: ServiceHosting
-    private let jobs: JobSessions
-    private let objects: ObjectTables
-    private let traffic: StoreTraffic
-    private let shutdown: Shutdown
     private let telemetry: Telemetry
+    private let objects: ObjectTables
+    private let outbox: Outbox
+    private let hosting: ServiceHosting
+    private let results: Results
+    private let attempts: Attempts
+    private let sessions: Sessions
+    private let input: PeerInput
+    private let recovery: Recovery
+    private let shutdown: Shutdown
     private let desk: ControlDesk
 
     init(
         configuration: SchedulerConfiguration, acceptor: Acceptor, mailbox: Mailbox<ControlRequest>,
         signal: StopSignal, logger: Logger, store: any CommitStore, trouble: String?, now: Instant
     ) {
-        let state = StateLog(store, CommitWriter(configuration))
-        tables = Tables(configuration, logger, keepsFacts: state.isDurable, now: now)
-        (self.acceptor, leadership, objects) = (acceptor, Leadership(trouble: trouble), ObjectTables(tables))
-        let (requirements, backends, history) = (RequirementTable(), BackendTable(), TaskHistory(tables))
-        let (losses, suspensions) = (WorkerLosses(tables), SuspendRequests(tables, state))
-        telemetry = Telemetry(tables, acceptor, backends, history)
-        outbox = Outbox(tables, backends, telemetry)
-        let placements = Placements(tables, leadership, requirements, backends)
-        let definitions = Definitions(tables, leadership, requirements)
-        let (causes, tickets) = (Causes(tables, objects, losses), Tickets(tables, objects, telemetry))
-        let (chunks, actors) = (ChunkSender(tables, objects, outbox, tickets), ActorDirectory(tables, causes))
-        let payloads = Payloads(tables, objects, telemetry, definitions, actors)
-        let lineages = Lineages(tables, objects, outbox, definitions, causes)
-        results = BatchResults(tables, state, leadership, objects, payloads)
-        let readers = BatchReaders(tables, objects, outbox, definitions, causes, payloads, results)
-        let inspector = Inspector(
-            tables, acceptor, state, leadership, requirements, backends, objects, history, telemetry)
-        hosting = ServiceHosting(tables, state, objects, causes, actors, inspector)
-        outcomes = OutcomeWriter(tables, objects, outbox, causes, results, readers, chunks, hosting)
-        let values = ClientValues(tables, objects, payloads, lineages, tickets, chunks, outcomes)
-        let assigner = AssignWriter(tables, objects, telemetry, outbox, definitions, payloads, lineages)
-        let staging = Staging(tables, objects, placements, definitions, assigner)
-        let ends = AttemptEnds(
-            tables, leadership, requirements, objects, history, telemetry, placements, payloads, lineages,
-            results, staging, DirectCalls(tables, leadership, outbox, assigner))
-        traffic = StoreTraffic(
-            tables, state, objects, telemetry, readers, chunks, outcomes, values, staging, ends)
-        let shortages = Shortages(tables, requirements, backends, placements)
-        let explainer = Explainer(
-            tables, leadership, requirements, backends, objects, history, placements, actors, ends, shortages,
-            inspector)
-        let recorder = Recorder(tables, state, leadership, backends, objects, results, hosting)
+        let state = StateLog(store, configuration: configuration)
+        tables = Tables(configuration, logger: logger, state: state, trouble: trouble, now: now)
+        self.acceptor = acceptor
+        telemetry = Telemetry(tables, acceptor: acceptor)
+        let basics = Basics(tables, acceptor: acceptor, telemetry: telemetry)
+        objects = basics.objects
+        outbox = basics.outbox
+        let inspector = Inspector(basics)
+        let catalog = Catalog(tables)
+        let ledger = TaskLedger(basics, catalog: catalog)
+        hosting = ServiceHosting(basics, inspector: inspector, ledger: ledger)
+        results = Results(basics, catalog: catalog, ledger: ledger, hosting: hosting)
+        attempts = Attempts(basics, catalog: catalog, ledger: ledger, results: results)
         let runner = ActionRunner(
-            tables, objects, history, telemetry, losses, outbox, definitions, causes, actors, payloads,
-            lineages, results, readers, outcomes, assigner, staging, ends, traffic, shortages, recorder,
-            hosting)
-        let departures = Departures(tables, state, objects, telemetry, losses, definitions, chunks, hosting)
-        let batches = LeftSessions(
-            tables, acceptor, state, telemetry, definitions, results, hosting, runner, departures)
-        let returning = ReturningWorkers(
-            tables, acceptor, state, leadership, objects, outbox, ends, departures, batches)
-        let watch = WorkerWatch(tables, acceptor, state, leadership)
-        let joining = Joining(
-            tables, acceptor, state, leadership, objects, telemetry, losses, outbox, placements, results,
-            hosting, departures, batches, returning, watch)
-        let batchRequests = BatchRequests(tables, state, results, departures)
-        let clientRecords = ClientRecords(
-            tables, leadership, objects, outbox, placements, definitions, actors, payloads, results, readers,
-            chunks, outcomes, values, ends, shortages, hosting, batchRequests, suspensions)
-        let workerRecords = WorkerRecords(
-            tables, history, telemetry, outbox, ends, traffic, hosting, batches, returning, watch)
+            basics, ledger: ledger, hosting: hosting, results: results, attempts: attempts)
+        sessions = Sessions(
+            basics, catalog: catalog, ledger: ledger, hosting: hosting, results: results, attempts: attempts,
+            runner: runner)
         input = PeerInput(
-            tables, acceptor, telemetry, outcomes, departures, batches, returning, watch, joining,
-            clientRecords, workerRecords, ends.direct)
-        jobs = JobSessions(tables, state, hosting, departures, clientRecords)
-        let restorer = Restorer(
-            tables, state, leadership, requirements, backends, objects, placements, definitions, payloads,
-            results, values, hosting, recorder, runner, departures, batches)
+            basics, catalog: catalog, ledger: ledger, hosting: hosting, results: results, attempts: attempts,
+            sessions: sessions)
         recovery = Recovery(
-            tables, acceptor, state, leadership, objects, telemetry, readers, values, hosting, recorder,
-            runner, departures, batches, batchRequests, returning, joining, jobs, restorer, suspensions)
-        shutdown = Shutdown(
-            tables, acceptor, signal, state, leadership, objects, telemetry, results, chunks, returning)
+            basics, catalog: catalog, ledger: ledger, hosting: hosting, results: results, runner: runner,
+            sessions: sessions, input: input)
+        shutdown = Shutdown(basics, results: results, sessions: sessions, signal: signal)
         desk = ControlDesk(
-            tables, mailbox, leadership, objects, telemetry, placements, inspector, explainer, hosting, watch)
+            basics, inspector: inspector, catalog: catalog, ledger: ledger, hosting: hosting,
+            attempts: attempts, sessions: sessions, mailbox: mailbox)
     }
 
     /// Gives the scheduler a store for objects. Call it before the first turn.
     package func use(_ store: LocalStore) { objects.use(store) }
 
-    package var isLeader: Bool { leadership.isLeader }
+    package var isLeader: Bool { tables.leadership.isLeader }
     /// Whether this scheduler has to be replaced by a new one.
-    package var isRetired: Bool { leadership.isRetired }
+    package var isRetired: Bool { tables.leadership.isRetired }
     /// Why the store cannot be used. No new scheduler can go on from it.
     package var failure: String? { recovery.failure }
     var unusableCommit: Int? { recovery.unusableCommit }
-    var trouble: String? { leadership.trouble }
+    var trouble: String? { tables.leadership.trouble }
 
     /// What stands for the descriptors of the loop in the result of `Acceptor.wait`.
     static var mailboxBit: Int { 0 }
@@ -171,25 +123,25 @@ package struct SchedulerLoop: ~Copyable {
         input.takeEvents()
         guard isLeader else {
             if mayHaveRequests, !isRetired { desk.takeRequests() }
-            results.followBatches()
+            results.batches.followBatches()
             shutdown.proceedWithStop()
             return acceptor.flush(now: now)
         }
-        outcomes.deliverDeferred()
+        results.outcomes.deliverDeferred()
         if mayHaveRequests { desk.takeRequests() }
-        recovery.tendAbsentPeers()
-        if results.isInUse { results.dropResults() }
+        sessions.tendAbsentPeers()
+        if results.batches.isInUse { results.batches.dropResults() }
         recovery.settle()
         if hosting.isInUse, !isRetired { tendServices() }
         tendObjects()
         guard !isRetired else { return }
-        input.removeClosedPeers()
+        sessions.removeClosedPeers()
         tables.decide()
         recovery.settle()
         tendObjects()
         guard !isRetired else { return }
         recovery.endTurn()
-        if tables.hasDirectOffers { input.direct.endTurn() }
+        input.endTurn()
         outbox.sendLists()
         shutdown.proceedWithStop()
         acceptor.flush(now: now)
@@ -197,17 +149,17 @@ package struct SchedulerLoop: ~Copyable {
     }
 
     private func tendServices() {
-        hosting.decide(awaitsWorkers: recovery.isWaitingForWorkers)
+        hosting.decide(awaitsWorkers: sessions.returning.isWaiting)
         recovery.settle()
         guard !isRetired else { return }
-        jobs.performEffects()
+        input.jobs.performEffects()
         recovery.settle()
     }
 
     /// Lets directory and store work until neither has anything more to do in this turn.
     private func tendObjects() {
-        while objects.isInUse, tables.now >= traffic.objectsDue {
-            traffic.tend()
+        while objects.isInUse, tables.now >= attempts.traffic.objectsDue {
+            attempts.traffic.tend()
             recovery.settle()
         }
     }
@@ -220,10 +172,10 @@ package struct SchedulerLoop: ~Copyable {
         guard isLeader else { return wakeUp }
         if tables.hasNews { return .origin }
         wakeUp = min(wakeUp, tables.core.wakeUp ?? .distantFuture, telemetry.reportDue)
-        wakeUp = min(wakeUp, outbox.acceptDue, recovery.absenceDue, input.direct.offers.reviewDue)
+        wakeUp = min(wakeUp, outbox.acceptDue, sessions.absenceDue, attempts.direct.offers.reviewDue)
         if hosting.isInUse { wakeUp = min(wakeUp, hosting.servicesDue) }
-        if results.isInUse { wakeUp = min(wakeUp, results.batchesDue) }
-        return objects.isInUse ? min(wakeUp, traffic.objectsDue) : wakeUp
+        if results.batches.isInUse { wakeUp = min(wakeUp, results.batches.batchesDue) }
+        return objects.isInUse ? min(wakeUp, attempts.traffic.objectsDue) : wakeUp
     }
 
     // MARK: For the simulator
@@ -256,7 +208,7 @@ package struct SchedulerLoop: ~Copyable {
 
     /// The number of tasks whose payloads are kept.
     package var tasksKept: Int { tables.tasks.count }
-    package var resultBytes: Int { results.bytes }
+    package var resultBytes: Int { results.batches.bytes }
     package var argumentBytes: Int { tables.peers.argumentBytes }
     package var serviceBytes: Int { hosting.host.bytes }
 

@@ -51,25 +51,20 @@ enum StopProgress: Equatable {
 final class Shutdown: Part {
     let tables: Tables
     private let acceptor: Acceptor
-    private let signal: StopSignal
-    private let state: StateLog
-    private let leadership: Leadership
-    private let objects: ObjectTables
     private let telemetry: Telemetry
-    private let results: BatchResults
-    private let chunks: ChunkSender
-    private let returning: ReturningWorkers
+    private let results: Results
+    private let sessions: Sessions
+    private let signal: StopSignal
 
     private(set) var stop = StopProgress.serving
 
-    init(
-        _ tables: Tables, _ acceptor: Acceptor, _ signal: StopSignal, _ state: StateLog,
-        _ leadership: Leadership, _ objects: ObjectTables, _ telemetry: Telemetry, _ results: BatchResults,
-        _ chunks: ChunkSender, _ returning: ReturningWorkers
-    ) {
-        (self.tables, self.acceptor, self.signal, self.state) = (tables, acceptor, signal, state)
-        (self.leadership, self.objects, self.telemetry) = (leadership, objects, telemetry)
-        (self.results, self.chunks, self.returning) = (results, chunks, returning)
+    init(_ basics: Basics, results: Results, sessions: Sessions, signal: StopSignal) {
+        tables = basics.tables
+        acceptor = basics.acceptor
+        telemetry = basics.telemetry
+        self.results = results
+        self.sessions = sessions
+        self.signal = signal
     }
 
     /// How long the goodbyes may take to be sent.
@@ -102,16 +97,14 @@ final class Shutdown: Part {
         let (status, clients) = (core.status(), peers.allClients().filter { !$0.isDurable })
         var unfinished = clients.reduce(0) { $0 + Int(core.snapshot(of: $1.handle)?.unfinished ?? 0) }
         // A reader of a stored batch can attach again at the next scheduler.
-        for (original, attached) in results.attached where state.sessions.contains(tasks[original].id.session)
+        for (original, attached) in results.batches.attached where state.sessions.contains(tasks[original].id.session)
         {
             unfinished -= attached.count {
                 core.awaitsOriginal($0) && peers.client(tasks[$0].client)?.isDurable == false
             }
         }
         let canFinish = unfinished > 0 && status.slots + status.held > 0
-        let isDelivered =
-            clients.allSatisfy { $0.link.isDrained && $0.owed.deferred.isEmpty }
-            && objects.uses.isEmpty && chunks.receivers.isEmpty
+        let isDelivered = results.areDelivered(to: clients)
         if !signal.isUrgent, now < until, canFinish || !isDelivered { return }
         if unfinished > 0 {
             logger.warning("scheduler ends with unfinished tasks", metadata: ["tasks": "\(unfinished)"])
@@ -144,7 +137,7 @@ final class Shutdown: Part {
         }
         recordUndispatched()
         closePassingClients()
-        returning.confirmOutcomesAtStop()
+        sessions.returning.confirmOutcomesAtStop()
         acceptor.standBy(now: now)
         stop = .done
     }

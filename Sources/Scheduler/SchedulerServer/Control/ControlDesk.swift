@@ -9,26 +9,31 @@ struct ControlRequest: Sendable {
 /// Takes the requests of other threads, and has the parts that they may use.
 final class ControlDesk: Part {
     let tables: Tables
-    private let mailbox: Mailbox<ControlRequest>
-    let leadership: Leadership
-    let objects: ObjectTables
     let telemetry: Telemetry
-    let placements: Placements
+    let objects: ObjectTables
     let inspector: Inspector
-    let explainer: Explainer
+    let catalog: Catalog
     let hosting: ServiceHosting
-    let watch: WorkerWatch
+    let sessions: Sessions
+    private let mailbox: Mailbox<ControlRequest>
+    let explainer: Explainer
 
     private var requests: [ControlRequest] = []
 
     init(
-        _ tables: Tables, _ mailbox: Mailbox<ControlRequest>, _ leadership: Leadership,
-        _ objects: ObjectTables, _ telemetry: Telemetry, _ placements: Placements, _ inspector: Inspector,
-        _ explainer: Explainer, _ hosting: ServiceHosting, _ watch: WorkerWatch
+        _ basics: Basics, inspector: Inspector, catalog: Catalog, ledger: TaskLedger, hosting: ServiceHosting,
+        attempts: Attempts, sessions: Sessions, mailbox: Mailbox<ControlRequest>
     ) {
-        (self.tables, self.mailbox, self.leadership, self.objects) = (tables, mailbox, leadership, objects)
-        (self.telemetry, self.placements, self.inspector) = (telemetry, placements, inspector)
-        (self.explainer, self.hosting, self.watch) = (explainer, hosting, watch)
+        tables = basics.tables
+        telemetry = basics.telemetry
+        objects = basics.objects
+        self.inspector = inspector
+        self.catalog = catalog
+        self.hosting = hosting
+        self.sessions = sessions
+        self.mailbox = mailbox
+        explainer = Explainer(
+            basics, inspector: inspector, catalog: catalog, ledger: ledger, attempts: attempts)
     }
 
     /// Closes the mailbox, and lets all unanswered requests fail.

@@ -8,26 +8,21 @@ import Wire
 
 final class Explainer: Part {
     let tables: Tables
-    private let leadership: Leadership
-    private let requirements: RequirementTable
-    private let backends: BackendTable
+    private let telemetry: Telemetry
     private let objects: ObjectTables
-    private let history: TaskHistory
-    private let placements: Placements
-    private let actors: ActorDirectory
-    private let ends: AttemptEnds
-    private let shortages: Shortages
     private let inspector: Inspector
+    private let catalog: Catalog
+    private let ledger: TaskLedger
+    private let attempts: Attempts
 
-    init(
-        _ tables: Tables, _ leadership: Leadership, _ requirements: RequirementTable,
-        _ backends: BackendTable, _ objects: ObjectTables, _ history: TaskHistory, _ placements: Placements,
-        _ actors: ActorDirectory, _ ends: AttemptEnds, _ shortages: Shortages, _ inspector: Inspector
-    ) {
-        (self.tables, self.leadership, self.requirements) = (tables, leadership, requirements)
-        (self.backends, self.objects, self.history) = (backends, objects, history)
-        (self.placements, self.actors, self.ends, self.shortages) = (placements, actors, ends, shortages)
+    init(_ basics: Basics, inspector: Inspector, catalog: Catalog, ledger: TaskLedger, attempts: Attempts) {
+        tables = basics.tables
+        telemetry = basics.telemetry
+        objects = basics.objects
         self.inspector = inspector
+        self.catalog = catalog
+        self.ledger = ledger
+        self.attempts = attempts
     }
 
     func explanation(of id: TaskID) -> TaskExplanation? {
@@ -50,8 +45,8 @@ final class Explainer: Part {
             details.append("submitted task \(child), which \(describeState(child))")
         }
         details += backendDetails(of: handle) + recomputationDetails(of: handle) + objectDetails(of: handle)
-        details += placements.pools.details(of: handle, core)
-        if let holders = actors.describe(actorsHoldingUp: handle) { details.append(holders) }
+        details += catalog.placements.pools.details(of: handle, core)
+        if let holders = ledger.actors.describe(actorsHoldingUp: handle) { details.append(holders) }
         if let trouble = leadership.trouble { details.append("nothing can be recorded for now: \(trouble)") }
         if tasks.holds(handle), let made = tasks.made(handle) { details.append(made.detail) }
         if tasks.holds(handle), !tasks[handle].isMade, let detail = tasks[handle].outcome?.detail(),
@@ -97,7 +92,7 @@ final class Explainer: Part {
         case .waitsForOriginal: return "waits for the task of a batch to which it is attached"
         case .waitsForClient: return "is suspended while its client cancels many tasks"
         case .waitsAtGate: return "waits in line: others of its function wait for a lock, a queue or an event"
-        case .waitsForActor(let host): return actors.describe(waitForActor: host)
+        case .waitsForActor(let host): return ledger.actors.describe(waitForActor: host)
         case .waitsForSeat(let executors, let concurrency):
             return "waits for a seat: \(executors) executors run up to \(concurrency) such tasks each"
         case .waitsForRoom(let worker):
@@ -115,7 +110,7 @@ final class Explainer: Part {
                 + refusal
         case .waitsForExpectedWorker(let requirement): return describeExpectedWorker(requirement)
         case .waitsForBackend(let requirement, let since, let until, let mayFallBack):
-            return shortages.describeAbsence(
+            return catalog.shortages.describeAbsence(
                 requirement, since: since, until: until, mayFallBack: mayFallBack)
         case .waitsForPausedWorker(let worker, let paused, let workers):
             return core.pauses(of: worker).explanation(worker: name(worker), paused: paused, workers: workers)
@@ -167,7 +162,7 @@ final class Explainer: Part {
 
     private func describeExpectedWorker(_ requirement: RequirementID) -> String {
         let source =
-            placements.pools.fitting(requirement, core).isEmpty
+            catalog.placements.pools.fitting(requirement, core).isEmpty
             ? "that was announced with --expect" : "of the autoscaler"
         return
             "waits for a worker with \(requirements.describe(requirements[requirement])): one \(source) "
@@ -186,7 +181,7 @@ final class Explainer: Part {
     ) -> String {
         let kept = keptFree.map { "; worker \(name($0)) is kept free for it" } ?? ""
         if case .refined(let demand) = requirements[requirement],
-            let gpus = shortages.describeGpusInUse(demand)
+            let gpus = catalog.shortages.describeGpusInUse(demand)
         {
             return "waits for \(requirements.describe(requirements[requirement])): \(gpus)\(kept)"
         }
@@ -229,7 +224,7 @@ final class Explainer: Part {
             workers == 1
             ? "which the only connected worker does not have"
             : "which none of the \(workers) connected workers has"
-        return "\(wanted), \(none); \(shortages.remedy(requirement))"
+        return "\(wanted), \(none); \(catalog.shortages.remedy(requirement))"
     }
 
     private func describeEnd(_ task: TaskSummary) -> String {
@@ -239,7 +234,7 @@ final class Explainer: Part {
 
     /// The last line of the traceback, which names the exception, if it is still kept.
     private func lastOutput(of id: TaskID) -> [String] {
-        guard let traceback = history.outputs[id]?.first(where: { $0.kind == .traceback }) else { return [] }
+        guard let traceback = telemetry.history.outputs[id]?.first(where: { $0.kind == .traceback }) else { return [] }
         guard let last = traceback.bytes.split(separator: UInt8(ascii: "\n")).last else { return [] }
         return [String(decoding: last.prefix(Limits.fieldValueBytesMax), as: UTF8.self)]
     }
@@ -299,7 +294,7 @@ final class Explainer: Part {
         if let original = core.original(of: task) {
             details.append("computes the value of task \(core.id(of: original)) again, which was lost")
         }
-        if ends.isUncommitted(task) {
+        if attempts.ends.isUncommitted(task) {
             details.append("its function has returned; the value is being copied to another store")
         }
         if objects[task].hasValue {

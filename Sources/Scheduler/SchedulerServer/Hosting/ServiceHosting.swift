@@ -1,9 +1,6 @@
 // The hook through which the scheduler hosts the services; see docs/internals/services.md. Until a service is
 // called or restored, each turn only looks at `isInUse`.
-//
-//     ServiceHosting.swift   calls, replies, entries and turns
-//     JobSessions.swift      the tasks that services run
-//     ServiceGuest.swift     callers from the control API
+// `JobSessions` submits the tasks that services run, and `ServiceGuest` calls them for the control API.
 
 import ObjectStore
 import SchedulerCore
@@ -14,11 +11,9 @@ import Wire
 
 final class ServiceHosting: Part {
     let tables: Tables
-    private let state: StateLog
     private let objects: ObjectTables
-    private let causes: Causes
-    private let actors: ActorDirectory
     private let inspector: Inspector
+    private let ledger: TaskLedger
 
     let host: ServiceHost
     private let executors = ExecutorService()
@@ -38,23 +33,22 @@ final class ServiceHosting: Part {
     /// When the leases of the restored clients end, the latest first.
     private var leases: [(session: SessionID, end: Instant)] = []
 
-    init(
-        _ tables: Tables, _ state: StateLog, _ objects: ObjectTables, _ causes: Causes,
-        _ actors: ActorDirectory, _ inspector: Inspector
-    ) {
-        (self.tables, self.state, self.objects, self.causes) = (tables, state, objects, causes)
-        (self.actors, self.inspector) = (actors, inspector)
-        actors.service.liveOutput = { inspector.output(of: $0)?.pieces ?? [] }
-        let (configuration, writer) = (tables.configuration, state.writer)
+    init(_ basics: Basics, inspector: Inspector, ledger: TaskLedger) {
+        tables = basics.tables
+        objects = basics.objects
+        self.inspector = inspector
+        self.ledger = ledger
+        ledger.actors.service.liveOutput = { inspector.output(of: $0)?.pieces ?? [] }
+        let (configuration, writer) = (tables.configuration, tables.state.writer)
         nodes = NodeService(expectsMore: !configuration.expected.isEmpty)
         host = ServiceHost(
             configuration.services()
-                + [actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
+                + [ledger.actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
-            write: state.isDurable ? { writer.write($0) } : nil)
+            write: tables.state.isDurable ? { writer.write($0) } : nil)
     }
 
-    var isInUse: Bool { wasCalled || actors.isInUse }
+    var isInUse: Bool { wasCalled || ledger.actors.isInUse }
 
     /// Tells the host which entries are stored. Call it when all that were written are in commits.
     func follow() {
@@ -228,14 +222,14 @@ final class ServiceHosting: Part {
         if core.mayHaveBegun(task) { reportStart(of: task) }
         if ended.reason != .unservable {
             services.offerOutcome(of: ended.id) {
-                let problem = ended.status == .value ? "" : causes.firstCause(of: task).message
+                let problem = ended.status == .value ? "" : ledger.causes.firstCause(of: task).message
                 return KeptOutcome(tasks[task], made: tasks.made(task), problem: problem)
             }
         }
         // Other services do not read the value, so it does not matter whether it could be encoded.
         let hasReturned = ended.status == .value || ended.reason == .notSerializable
         if hasReturned { return services.taskEnded(ended.id, .succeeded) }
-        let message = causes.firstCause(of: task).message
+        let message = ledger.causes.firstCause(of: task).message
         services.taskEnded(ended.id, ended.reason == .unservable ? .notRun(message) : .failed(message))
     }
 
@@ -249,10 +243,10 @@ final class ServiceHosting: Part {
             checks.workers = peers.allWorkers()
             checks.chunkAddress = objects.ownStore?.chunkAddress?.description
         }
-        guard call.service == actors.service.name else {
+        guard call.service == ledger.actors.service.name else {
             return try services.take(call, from: session, caller: caller)
         }
-        try actors.lookUp(for: call) { () throws(WireError) in
+        try ledger.actors.lookUp(for: call) { () throws(WireError) in
             try services.take(call, from: session, caller: caller)
         }
     }

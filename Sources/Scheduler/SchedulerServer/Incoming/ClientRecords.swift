@@ -9,41 +9,33 @@ import Wire
 
 final class ClientRecords: Part {
     let tables: Tables
-    private let leadership: Leadership
     private let objects: ObjectTables
     private let outbox: Outbox
-    private let placements: Placements
-    private let definitions: Definitions
-    private let actors: ActorDirectory
-    private let payloads: Payloads
-    private let results: BatchResults
-    private let readers: BatchReaders
-    private let chunks: ChunkSender
-    private let outcomes: OutcomeWriter
-    private let values: ClientValues
-    private let ends: AttemptEnds
-    private let shortages: Shortages
+    private let catalog: Catalog
+    private let ledger: TaskLedger
     private let hosting: ServiceHosting
+    private let results: Results
+    private let attempts: Attempts
     private let batchRequests: BatchRequests
     private let suspensions: SuspendRequests
-    private let direct: DirectCalls
 
     /// It is reused, so that a submission does not allocate.
     private var sequences: [UInt64] = []
 
     init(
-        _ tables: Tables, _ leadership: Leadership, _ objects: ObjectTables, _ outbox: Outbox,
-        _ placements: Placements, _ definitions: Definitions, _ actors: ActorDirectory, _ payloads: Payloads,
-        _ results: BatchResults, _ readers: BatchReaders, _ chunks: ChunkSender, _ outcomes: OutcomeWriter,
-        _ values: ClientValues, _ ends: AttemptEnds, _ shortages: Shortages, _ hosting: ServiceHosting,
-        _ batchRequests: BatchRequests, _ suspensions: SuspendRequests
+        _ basics: Basics, catalog: Catalog, ledger: TaskLedger, hosting: ServiceHosting, results: Results,
+        attempts: Attempts, sessions: Sessions
     ) {
-        (self.tables, self.leadership, self.objects, self.outbox) = (tables, leadership, objects, outbox)
-        (self.placements, self.definitions, self.actors) = (placements, definitions, actors)
-        (self.payloads, self.results, self.readers, self.chunks) = (payloads, results, readers, chunks)
-        (self.outcomes, self.values, self.ends, self.shortages) = (outcomes, values, ends, shortages)
-        (self.hosting, self.batchRequests, self.suspensions) = (hosting, batchRequests, suspensions)
-        direct = ends.direct
+        tables = basics.tables
+        objects = basics.objects
+        outbox = basics.outbox
+        self.catalog = catalog
+        self.ledger = ledger
+        self.hosting = hosting
+        self.results = results
+        self.attempts = attempts
+        batchRequests = BatchRequests(tables, results: results, sessions: sessions)
+        suspensions = SuspendRequests(tables)
     }
 
     func take(
@@ -55,43 +47,43 @@ final class ClientRecords: Part {
         var body = record.reader(bytes)
         switch type {
         case .defineFunction, .forgetFunction, .defineOptions, .forgetOptions, .setup:
-            try definitions.takeDefinition(record, bytes, of: frame, from: client)
+            try catalog.definitions.takeDefinition(record, bytes, of: frame, from: client)
         case .submit:
             let submission = try Submission(decoding: &body, flags: record.flags)
             try record.expectEnd(body, attachments: submission.arguments.attachments)
             client.defined.noteSubmission(submission.sequence)
-            if client.hasReturned { outcomes.noteLoss(before: submission.sequence, of: client) }
-            if submission.isDirect { try direct.check(submission, flags: record.flags, of: client) }
+            if client.hasReturned { results.outcomes.noteLoss(before: submission.sequence, of: client) }
+            if submission.isDirect { try attempts.direct.check(submission, flags: record.flags, of: client) }
             if let access = client.access, access.isSuspended(in: tables) {
                 return try deny(submission.sequence, flags: record.flags, of: client)
             }
             guard record.flags & Submission.isAttached == 0 else {
-                return try readers.submitAttached(submission, StoredRecord(record, of: frame), from: client)
+                return try results.submitAttached(submission, StoredRecord(record, of: frame), from: client)
             }
             try submit(submission, record, bytes, of: frame, from: client)
         case .cancel:
             let sequence = try body.uint64("sequence")
             try record.expectEnd(body)
             guard let task = core.task(client.handle, sequence: sequence) else { return }
-            absorb(.cancelRequested(readers.original(of: task) ?? task, CancelScope(flags: record.flags)))
+            results.cancel(task, CancelScope(flags: record.flags))
         case .suspend:
             let (request, last) = (try body.uint64("request"), try body.uint64("sequence"))
             try record.expectEnd(body)
             suspensions.take(request, upTo: last, from: client)
         case .release:
-            try release(&body, of: client)
+            try results.release(&body, of: client)
         case .want:
             let sequence = try body.uint64("sequence")
             try record.expectEnd(body)
-            outcomes.want(sequence, by: client)
+            results.outcomes.want(sequence, by: client)
         case .expect:
             let sequence = try body.uint64("sequence")
             try record.expectEnd(body)
-            outcomes.sendExpected(sequence, to: client)
+            results.outcomes.sendExpected(sequence, to: client)
         case .skip:
             let sequence = try body.uint64("sequence")
             try record.expectEnd(body)
-            if client.hasReturned { outcomes.noteLoss(before: sequence, of: client) }
+            if client.hasReturned { results.outcomes.noteLoss(before: sequence, of: client) }
             _ = try useUp(sequence, of: client)
         case .memory:
             let request = try body.uint64("request")
@@ -106,15 +98,21 @@ final class ClientRecords: Part {
             let demand = try ServiceDemand(decoding: &body)
             try record.expectEnd(body)
             hosting.services.take(demand, from: client.about.session)
-        case .transfer: try values.takeTransfer(record, &body, of: frame, from: client)
+        case .transfer: try results.values.takeTransfer(record, &body, of: frame, from: client)
         case .blocked: try takeWaits(record, &body, from: client)
         case .directEnd:
             let end = try DirectEnd(decoding: &body, flags: record.flags)
             try record.expectEnd(body)
-            direct.take(end, from: client)
+            attempts.direct.take(end, from: client)
         case .workerFinished:
-            try ends.finish(record, bytes, of: frame, inside: client)
+            try attempts.ends.finish(record, bytes, of: frame, inside: client)
         }
+    }
+
+    /// Answers the requests that have waited for the store. Call it after all actions of a turn.
+    func answerRecorded() {
+        batchRequests.sendDelayedAnswers()
+        if actions.isEmpty { suspensions.answerRecorded() }
     }
 
     private func deny(_ sequence: UInt64, flags: UInt8, of client: ClientPeer) throws(WireError) {
@@ -123,35 +121,18 @@ final class ClientRecords: Part {
         if flags & Submission.isUploaded != 0 { client.link.write(.ended(sequence)) }
     }
 
-    private func release(_ body: inout ByteReader, of client: ClientPeer) throws(WireError) {
-        let ranges = Int(try body.uint32("number of ranges"))
-        try body.skip(4, "zero")
-        guard body.remaining == ranges * 16 else {
-            throw WireError("\(ranges) ranges in \(body.remaining) bytes")
-        }
-        for _ in 0..<ranges {
-            let (first, count) = (try body.uint64("first"), try body.uint64("count"))
-            if client.batch == nil {
-                absorb(.released(client.handle, first: first, count: count))
-            } else {
-                results.release(first: first, count: count, inBatchOf: client)
-            }
-        }
-        if objects.isInUse, !client.deliveries.active.isEmpty { chunks.reviewDeliveries() }
-    }
-
     private func takeWaits(_ record: Record, _ body: inout ByteReader, from client: ClientPeer)
         throws(WireError)
     {
-        let attempts = try body.attempts()
+        let waiting = try body.attempts()
         let awaited = record.flags & Record.namesAwaited == 0 ? nil : try body.uint64("awaited task")
         try record.expectEnd(body)
-        for attempt in attempts {
+        for attempt in waiting {
             guard mayBeDirect(attempt) else {
                 wait(attempt, for: awaited, flags: record.flags, of: client)
                 continue
             }
-            direct.postpone(wait: attempt) { [unowned self] in
+            attempts.direct.postpone(wait: attempt) { [unowned self] in
                 if !client.isClosed { wait(attempt, for: awaited, flags: record.flags, of: client) }
             }
         }
@@ -183,10 +164,10 @@ final class ClientRecords: Part {
         guard let options = client.options.index(of: submission.options) else {
             throw WireError("task \(submission.sequence) names the undefined options \(submission.options)")
         }
-        let function = try definitions.function(submission.function, submission.kind, of: client)
+        let function = try catalog.definitions.function(submission.function, submission.kind, of: client)
         let upload =
             record.flags & Submission.isUploaded == 0
-            ? nil : try values.uploadLayout(arguments, bytes, from: client)
+            ? nil : try results.values.uploadLayout(arguments, bytes, from: client)
         let size = upload?.byteCount ?? frame.byteCount(arguments, of: record)
         let requirement: RequirementID
         let asked: SubmitOptions
@@ -194,10 +175,10 @@ final class ClientRecords: Part {
             let missing = frame.missingBytes(of: record)
             guard missing == 0 else { throw SubmitRefusal(lacking: missing) }
             asked = try usable(options, size: size, isDirect: submission.isDirect, of: client)
-            if record.flags & Submission.isValue != 0 { try values.checkRoom(forPut: size, of: client) }
-            if asked.sharing.isShared { try actors.check(asked.sharing, of: submission.kind) }
-            let base = try definitions.requirement(function, codec: arguments.codec)
-            requirement = try placements.refine(base, asked.placement, options: options, of: client)
+            if record.flags & Submission.isValue != 0 { try results.values.checkRoom(forPut: size, of: client) }
+            if asked.sharing.isShared { try ledger.actors.check(asked.sharing, of: submission.kind) }
+            requirement = try catalog.requirement(
+                of: function, codec: arguments.codec, asked.placement, options: options, of: client)
         } catch {
             try refuse(submission.sequence, error, named: functions.name(function), of: client)
             if upload != nil { client.link.write(.ended(submission.sequence)) }
@@ -213,17 +194,17 @@ final class ClientRecords: Part {
         switch admission {
         case .admitted(let task):
             let stored = StoredRecord(record, of: frame)
-            payloads.addEntry(task, stored, bytes: size, function: function, options: options, of: client)
+            ledger.addEntry(task, stored, bytes: size, function: function, options: options, of: client)
             if let parent = submission.parent, !isPut { noteIfOfJob(task, parent: parent, of: client) }
             if let upload {
                 let replicas = isPut ? asked.replicas : nil
-                values.begin(
+                results.values.begin(
                     ClientUpload(
                         task, sequence: submission.sequence, upload,
                         chunkBytes: configuration.objects.chunkBytes, replicasOfPut: replicas),
                     from: client)
             } else if isPut {
-                values.keepPut(
+                results.values.keepPut(
                     arguments, record, of: frame, for: task, replicas: asked.replicas, from: client)
             } else if objects.isObject(bytes: size, of: client) {
                 let value = frame.takeValue(arguments, of: record)
@@ -279,7 +260,7 @@ final class ClientRecords: Part {
         _ refusal: Admission.Refusal, _ requirement: RequirementID, _ sequence: UInt64, _ client: ClientPeer
     ) -> SubmitRefusal {
         if case .unservable = refusal {
-            return SubmitRefusal(reason: .unservable, message: shortages.unservableText(requirement))
+            return SubmitRefusal(reason: .unservable, message: catalog.shortages.unservableText(requirement))
         }
         if case .unknownDependency(let dependency) = refusal, let cause = client.refused[dependency] {
             let among =
@@ -311,7 +292,7 @@ final class ClientRecords: Part {
                 message: "its arguments have \(size) bytes, at most \(Limits.payloadBytesMax) are taken "
                     + "(payloadBytesMax); pass a path or split the data")
         }
-        if client.batch != nil { try results.checkRoom(inBatchOf: client) }
+        if client.batch != nil { try results.batches.checkRoom(inBatchOf: client) }
         if objects.isObject(bytes: size, of: client), size > configuration.objects.memoryMax {
             throw SubmitRefusal(
                 reason: .limitExceeded,
@@ -327,7 +308,7 @@ final class ClientRecords: Part {
                 message: "the arguments of unfinished tasks would exceed \(configuration.sessionBytes) bytes "
                     + "(sessionPayloadBytesMax); wait for some results first")
         }
-        try payloads.checkMemory(forArguments: size, of: client, spare: results.spareBytes)
+        try ledger.checkMemory(forArguments: size, of: client, spare: results.batches.spareBytes)
         return try client.options.admitting(options)
     }
 

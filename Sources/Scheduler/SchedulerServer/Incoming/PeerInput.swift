@@ -11,40 +11,44 @@ final class PeerInput: Part {
     let tables: Tables
     private let acceptor: Acceptor
     private let telemetry: Telemetry
-    private let outcomes: OutcomeWriter
-    private let departures: Departures
-    private let batches: LeftSessions
-    private let returning: ReturningWorkers
-    private let watch: WorkerWatch
-    private let joining: Joining
+    private let results: Results
+    private let attempts: Attempts
+    private let sessions: Sessions
     private let clientRecords: ClientRecords
     private let workerRecords: WorkerRecords
-    /// It has the records that were postponed.
-    let direct: DirectCalls
+    let jobs: JobSessions
 
     /// Returning workers whose `holding` has not arrived, with their frames so far.
     private var unjoined: [TransportHandle: (hello: Hello, frames: [ReceivedFrame])] = [:]
     private var admissionLog = AdmissionLog()
 
     init(
-        _ tables: Tables, _ acceptor: Acceptor, _ telemetry: Telemetry, _ outcomes: OutcomeWriter,
-        _ departures: Departures, _ batches: LeftSessions, _ returning: ReturningWorkers,
-        _ watch: WorkerWatch, _ joining: Joining, _ clientRecords: ClientRecords,
-        _ workerRecords: WorkerRecords, _ direct: DirectCalls
+        _ basics: Basics, catalog: Catalog, ledger: TaskLedger, hosting: ServiceHosting, results: Results,
+        attempts: Attempts, sessions: Sessions
     ) {
-        (self.tables, self.acceptor, self.telemetry, self.outcomes) = (tables, acceptor, telemetry, outcomes)
-        (self.departures, self.batches, self.returning, self.watch) = (departures, batches, returning, watch)
-        (self.joining, self.clientRecords, self.workerRecords) = (joining, clientRecords, workerRecords)
-        self.direct = direct
+        tables = basics.tables
+        acceptor = basics.acceptor
+        telemetry = basics.telemetry
+        self.results = results
+        self.attempts = attempts
+        self.sessions = sessions
+        clientRecords = ClientRecords(
+            basics, catalog: catalog, ledger: ledger, hosting: hosting, results: results, attempts: attempts,
+            sessions: sessions)
+        workerRecords = WorkerRecords(basics, hosting: hosting, attempts: attempts, sessions: sessions)
+        jobs = JobSessions(tables, hosting: hosting, sessions: sessions, clientRecords: clientRecords)
     }
-
-    /// Call it when no actions are pending.
-    func removeClosedPeers() { departures.removeClosedPeers() }
 
     /// Takes all that the peers have sent.
     func takeEvents() {
         while let event = acceptor.next(now: now) { take(event) }
-        watch.followOutages()
+        sessions.watch.followOutages()
+    }
+
+    /// Handles the records that had to wait. Call it after all actions of a turn.
+    func endTurn() {
+        clientRecords.answerRecorded()
+        if tables.hasDirectOffers { attempts.direct.endTurn() }
     }
 
     private func take(_ event: AcceptorEvent) {
@@ -56,7 +60,7 @@ final class PeerInput: Part {
         case .resumed(let transport):
             heard(transport)
         case .unblocked(let transport):
-            if case .client(let client) = peers[transport] { outcomes.noteUnblocked(client) }
+            if case .client(let client) = peers[transport] { results.outcomes.noteUnblocked(client) }
         case .lost(let transport):
             leave(transport, .silent)
         case .gone(let transport):
@@ -76,7 +80,7 @@ final class PeerInput: Part {
             if client.arrival == .returning { client.arrival = .returned }
         case .worker(let worker):
             worker.lastHeard = now
-            returning.noteFrame(frame.header.number, from: worker)
+            sessions.returning.noteFrame(frame.header.number, from: worker)
         }
         do throws(WireError) {
             try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
@@ -111,10 +115,10 @@ final class PeerInput: Part {
             return acceptor.refuse(transport, .standby, field: "pass", message: message, now: now)
         }
         guard hello.role == .worker, hello.fields["resumes"]?.flag == true else {
-            return joining.admit(transport, hello, returningFrom: nil)
+            return sessions.joining.admit(transport, hello, returningFrom: nil)
         }
         unjoined[transport] = (hello, [])
-        joining.welcome(worker: hello, transport)
+        sessions.joining.welcome(worker: hello, transport)
     }
 
     /// Keeps a frame of a worker that has not joined the core yet. If it has the `holding`, the worker joins.
@@ -133,7 +137,7 @@ final class PeerInput: Part {
             return acceptor.refuse(transport, .malformed, field: "", message: error.description, now: now)
         }
         unjoined[transport] = nil
-        joining.admit(transport, hello, returningFrom: held.epoch)
+        sessions.joining.admit(transport, hello, returningFrom: held.epoch)
         for frame in frames { receive(frame, from: transport) }
     }
 
@@ -149,18 +153,7 @@ final class PeerInput: Part {
     private func leave(_ transport: TransportHandle, _ departure: Departure) {
         unjoined[transport] = nil
         guard let peer = peers[transport] else { return }
-        observer?.lost(peer.about.session, departure)
-        switch peer {
-        case .client(let client):
-            // It does not know yet that its session was restored, and may return once more.
-            if client.arrival == .returning, departure == .closed {
-                return departures.awaitReturn(of: client)
-            }
-            batches.dismiss(client, departure)
-        case .worker(let worker):
-            departures.close(worker, departure)
-            batches.expel(TaskAccess.clients(of: worker, in: peers))
-        }
+        sessions.leave(peer, departure)
     }
 
     /// Ends the session of a peer that violated the protocol. Other peers are not affected.

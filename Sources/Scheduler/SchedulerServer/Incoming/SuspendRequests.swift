@@ -8,12 +8,11 @@ import Wire
 
 final class SuspendRequests: Part {
     let tables: Tables
-    private let state: StateLog
 
     /// The latest request of each client, and the last fact of the turn in which it came.
     private var open: [(client: ClientPeer, request: UInt64, fact: UInt64?)] = []
 
-    init(_ tables: Tables, _ state: StateLog) { (self.tables, self.state) = (tables, state) }
+    init(_ tables: Tables) { self.tables = tables }
 
     func take(_ request: UInt64, upTo sequence: UInt64, from client: ClientPeer) {
         absorb(.suspendRequested(client.handle, upTo: sequence))

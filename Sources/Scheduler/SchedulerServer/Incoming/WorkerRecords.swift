@@ -9,25 +9,19 @@ import Wire
 
 final class WorkerRecords: Part {
     let tables: Tables
-    private let history: TaskHistory
     private let telemetry: Telemetry
     private let outbox: Outbox
-    private let ends: AttemptEnds
-    private let traffic: StoreTraffic
     private let hosting: ServiceHosting
-    private let batches: LeftSessions
-    private let returning: ReturningWorkers
-    private let watch: WorkerWatch
-    private let direct: DirectCalls
+    private let attempts: Attempts
+    private let sessions: Sessions
 
-    init(
-        _ tables: Tables, _ history: TaskHistory, _ telemetry: Telemetry, _ outbox: Outbox,
-        _ ends: AttemptEnds, _ traffic: StoreTraffic, _ hosting: ServiceHosting, _ batches: LeftSessions,
-        _ returning: ReturningWorkers, _ watch: WorkerWatch
-    ) {
-        (self.tables, self.history, self.telemetry, self.outbox) = (tables, history, telemetry, outbox)
-        (self.ends, self.traffic, self.hosting, self.batches) = (ends, traffic, hosting, batches)
-        (self.returning, self.watch, direct) = (returning, watch, ends.direct)
+    init(_ basics: Basics, hosting: ServiceHosting, attempts: Attempts, sessions: Sessions) {
+        tables = basics.tables
+        telemetry = basics.telemetry
+        outbox = basics.outbox
+        self.hosting = hosting
+        self.attempts = attempts
+        self.sessions = sessions
     }
 
     func take(
@@ -38,29 +32,29 @@ final class WorkerRecords: Part {
         }
         switch type {
         case .workerFinished:
-            if worker.isReturning { try returning.adopt(outcome: record, bytes, of: worker) }
+            if worker.isReturning { try sessions.returning.adopt(outcome: record, bytes, of: worker) }
             if tables.hasDirectOffers, try postpones(outcome: record, bytes, of: frame, from: worker) {
                 return
             }
             try finish(record, bytes, of: frame, from: worker)
         case .workerStarted, .returned:
-            for attempt in try attempts(record, bytes) {
+            for attempt in try listedAttempts(record, bytes) {
                 if mayBeDirect(attempt) {
-                    direct.postpone(attempt) { [unowned self] in take(attempt, in: record, from: worker) }
+                    attempts.direct.postpone(attempt) { [unowned self] in take(attempt, in: record, from: worker) }
                 } else {
                     take(attempt, in: record, from: worker)
                 }
             }
-        case .holding: try returning.take(holding: record, of: frame, from: worker)
+        case .holding: try sessions.returning.take(holding: record, of: frame, from: worker)
         case .report:
             try report(record, bytes, from: worker)
         case .store:
-            try traffic.takeStoreRecord(record, of: frame, from: worker)
+            try attempts.traffic.takeStoreRecord(record, of: frame, from: worker)
         case .serviceMessage:
             var body = record.reader(bytes)
             let message = try ServiceMessage(decoding: &body)
             if message.service == AccessNote.service {
-                return batches.expel(
+                return sessions.expel(
                     TaskAccess.clients(endedBy: try AccessNote(decoding: message), of: worker, in: peers))
             }
             hosting.services.take(message, from: worker.about.session)
@@ -71,7 +65,7 @@ final class WorkerRecords: Part {
         _ record: Record, _ bytes: RawSpan, of frame: ReceivedFrame, from worker: WorkerPeer
     ) throws(WireError) {
         let isHeld = record.flags & Record.valueIsHeld != 0 && !worker.isClosed
-        let finished = try ends.finish(record, bytes, of: frame, by: worker.handle, isHeld: isHeld)
+        let finished = try attempts.ends.finish(record, bytes, of: frame, by: worker.handle, isHeld: isHeld)
         if hosting.isInUse { hosting.checkAttempts(of: finished.task) }
         if !finished.isKnown, isHeld { outbox.forgetValue(of: finished.task, on: worker) }
     }
@@ -82,7 +76,7 @@ final class WorkerRecords: Part {
         var body = record.reader(bytes)
         let attempt = try OutcomeHead(decoding: &body).attempt
         guard mayBeDirect(attempt) else { return false }
-        direct.postpone(attempt) { [unowned self] in
+        attempts.direct.postpone(attempt) { [unowned self] in
             do {
                 try frame.withBytes(of: 0) { try finish(record, $0, of: frame, from: worker) }
             } catch {
@@ -107,7 +101,7 @@ final class WorkerRecords: Part {
         }
     }
 
-    private func attempts(_ record: Record, _ bytes: RawSpan) throws(WireError) -> [AttemptID] {
+    private func listedAttempts(_ record: Record, _ bytes: RawSpan) throws(WireError) -> [AttemptID] {
         var body = record.reader(bytes)
         let attempts = try body.attempts()
         try record.expectEnd(body)
@@ -122,17 +116,17 @@ final class WorkerRecords: Part {
         try record.expectEnd(body)
         if case .bytes(let report)? = fields["metrics"]?.value { return configuration.takeMetrics(report) }
         if case .bytes(let report)? = fields["direct"]?.value {
-            return try direct.offers.take(report: report, from: worker)
+            return try attempts.direct.offers.take(report: report, from: worker)
         }
         if let piece = OutputPiece(fields) {
-            return history.keep(piece, from: worker)
+            return telemetry.history.keep(piece, from: worker)
         }
-        try watch.take(report: fields, of: worker)
+        try sessions.watch.take(report: fields, of: worker)
         worker.residentBytes = fields["rss"]?.unsigned ?? worker.residentBytes
         if fields["draining"]?.flag == true, !worker.isDraining {
             worker.isDraining = true
             absorb(.workerDraining(worker.handle))
-            traffic.sendDrain(to: worker, flags: Record.confirmsDrain)
+            attempts.traffic.sendDrain(to: worker, flags: Record.confirmsDrain)
             logger.info("worker draining", metadata: worker.about.metadata)
             telemetry.publish(.workerDraining(worker.about.session))
         }

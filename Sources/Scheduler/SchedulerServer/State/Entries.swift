@@ -79,13 +79,13 @@ final class CommitWriter {
     private var attachments: [MessagePart] = []
     private var attachedBytes = 0
     private var commits: [[UInt8]] = []
+    /// The time since 1970 at which the monotonic clock was 0.
     private let clockOrigin: Interval
     private let bytesMax: Int
 
-    /// - Parameter clockOrigin: the time since 1970 at which the monotonic clock was 0.
-    init(clockOrigin: Interval, bytesMax: Int) {
-        self.clockOrigin = clockOrigin
-        self.bytesMax = bytesMax
+    init(_ configuration: SchedulerConfiguration) {
+        clockOrigin = configuration.clockOrigin
+        bytesMax = configuration.commitBytes
     }
 
     /// Writes an entry, whose content is what `content` writes.

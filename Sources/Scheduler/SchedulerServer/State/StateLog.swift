@@ -34,9 +34,9 @@ final class StateLog {
     /// Stands for the facts of a turn if the store keeps nothing.
     private let placeholder: [UInt8] = [0]
 
-    init(_ store: any CommitStore, _ writer: CommitWriter) {
+    init(_ store: any CommitStore, configuration: SchedulerConfiguration) {
         self.store = store
-        self.writer = writer
+        writer = CommitWriter(configuration)
         isDurable = store.durability != .none
     }
 

@@ -1,5 +1,5 @@
-// What the parts of the server have in common: the core, and the rows that the server keeps for its handles.
-// All other state is private to one part.
+// What the parts of the server have in common: the core, the rows that the server keeps for its handles, the
+// log of facts and the scheduler's role. None of them calls a part. All other state belongs to one part.
 //
 // Only debug builds check at run time that accesses to the core, its actions and the rows do not overlap. The
 // checks would add a fifth to the instructions of a task. That is safe because one thread uses the tables,
@@ -17,6 +17,10 @@ final class Tables: Part {
     let peers = PeerTable()
     let tasks = TaskSlab()
     let functions: FunctionTable
+    let requirements = RequirementTable()
+    let backends = BackendTable()
+    let state: StateLog
+    let leadership: Leadership
     #if !DEBUG
         @safe @exclusivity(unchecked)
     #endif
@@ -36,15 +40,22 @@ final class Tables: Part {
     /// Whether the core was told something after it had decided.
     private(set) var hasNews = false
 
-    init(_ configuration: SchedulerConfiguration, _ logger: Logger, keepsFacts: Bool, now: Instant) {
+    init(
+        _ configuration: SchedulerConfiguration, logger: Logger, state: StateLog, trouble: String?,
+        now: Instant
+    ) {
         var settings = configuration.core
-        settings.keepsFacts = keepsFacts
+        settings.keepsFacts = state.isDurable
         settings.lineageBytesMax = min(
             settings.lineageBytesMax, configuration.objects.memoryMax / Limits.lineageShare)
         core = Scheduler(settings)
         sessionTasks = configuration.sessionTasks
         functions = FunctionTable(freedMin: configuration.functionsRemovedMin)
-        (self.configuration, self.logger, self.now) = (configuration, logger, now)
+        leadership = Leadership(trouble: trouble)
+        self.configuration = configuration
+        self.logger = logger
+        self.state = state
+        self.now = now
     }
 
     var tables: Tables { self }
@@ -65,8 +76,8 @@ final class Tables: Part {
     func decideAgain() { hasNews = true }
 }
 
-/// A class in one file, with one job. Besides the tables, it can use only what its initializer takes, so no
-/// part can call one that is made after it, or the loop.
+/// The part of a folder, or one of its helpers: a class in one file, with one job. It can use only what its
+/// initializer takes or makes, so it cannot call a part that is made after it, or the loop.
 protocol Part: AnyObject {
     var tables: Tables { get }
 }
@@ -77,6 +88,10 @@ extension Part {
     var peers: PeerTable { tables.peers }
     var tasks: TaskSlab { tables.tasks }
     var functions: FunctionTable { tables.functions }
+    var requirements: RequirementTable { tables.requirements }
+    var backends: BackendTable { tables.backends }
+    var state: StateLog { tables.state }
+    var leadership: Leadership { tables.leadership }
     var observer: (any SchedulerObserver)? { tables.observer }
     var now: Instant { tables.now }
 
@@ -146,5 +161,13 @@ extension Part {
 
     func replicas(of task: TaskHandle) -> Int {
         peers.client(tasks[task].client)?.options.usable(tasks[task].options).replicas ?? 1
+    }
+
+    /// Whether the attempt may be that of a direct call whose submission or answer is still to come.
+    func mayBeDirect(_ attempt: AttemptID) -> Bool {
+        guard tables.hasDirectOffers, attempt.number == 1, let client = client(attempt.task.session) else {
+            return false
+        }
+        return client.hasDirectOffer && core.mayBeDirect(attempt.task.sequence, of: client.handle)
     }
 }

@@ -73,8 +73,7 @@ private struct SchedulerMeters {
 final class Telemetry: Part {
     let tables: Tables
     private let acceptor: Acceptor
-    private let backends: BackendTable
-    private let history: TaskHistory
+    let history: TaskHistory
 
     let startedAt: Instant
     /// Nil while no monitor watches.
@@ -88,8 +87,10 @@ final class Telemetry: Part {
     /// report.
     private var framesSeen: UInt64 = 0
 
-    init(_ tables: Tables, _ acceptor: Acceptor, _ backends: BackendTable, _ history: TaskHistory) {
-        (self.tables, self.acceptor, self.backends, self.history) = (tables, acceptor, backends, history)
+    init(_ tables: Tables, acceptor: Acceptor) {
+        self.tables = tables
+        self.acceptor = acceptor
+        history = TaskHistory(tables)
         startedAt = tables.now
     }
 

@@ -1,0 +1,182 @@
+// The tasks of a job belong to a session without a link, for which the scheduler writes the records that a
+// client would send. So they are admitted, stored, restored and listed like all other tasks.
+
+import Logging
+import SchedulerCore
+import Services
+import SessionTransport
+import TaskModel
+import Wire
+
+extension ClientPeer {
+    /// No key has such a name, so no client can pass for a job or take over its session.
+    static let keyNameOfJobs = "\njob"
+}
+
+extension Job {
+    /// Why its options are refused; nil if they are not.
+    var problem: String? {
+        do throws(WireError) {
+            let fields = try optionFields()
+            if case .failure(let refusal) = OptionTable.read(fields) { return refusal.message }
+            return nil
+        } catch {
+            return "the options are malformed: \(error)"
+        }
+    }
+}
+
+/// The function that gives an executor the code of a job. Clients send the same one for their own code.
+private enum CodeSetup {
+    static let number: UInt32 = 2
+    static let digest = Array("isthmus:set_up/1".utf8)
+    private static let path = Array("isthmus_bridge.shipping.sessions:set_up".utf8)
+    /// A neutral text with a length of 8 bits.
+    static let definition: [UInt8] = [0xd9, UInt8(path.count)] + path
+}
+
+final class JobSessions: Part {
+    let tables: Tables
+    private let hosting: ServiceHosting
+    private let sessions: Sessions
+    private let clientRecords: ClientRecords
+
+    /// The jobs whose function and options this leader has defined in their sessions.
+    private var definedJobs: Set<SessionID> = []
+
+    init(_ tables: Tables, hosting: ServiceHosting, sessions: Sessions, clientRecords: ClientRecords) {
+        self.tables = tables
+        self.hosting = hosting
+        self.sessions = sessions
+        self.clientRecords = clientRecords
+    }
+
+    /// The number of a job's function, and of its options.
+    private static var definitionNumber: UInt32 { 1 }
+
+    private func run(_ job: Job, sequence: UInt64, arguments: EncodedValue, isRepeated: Bool) {
+        let (id, client) = (TaskID(session: job.session, sequence: sequence), session(of: job))
+        if let task = core.task(id) {
+            if core.snapshot(of: task)?.phase == .settled { hosting.reportEnd(of: task) }
+            return
+        }
+        let watermark = core.snapshot(of: client.handle)?.watermark ?? 0
+        guard sequence > watermark else {
+            return hosting.services.taskEnded(id, .notRun("the scheduler before this one has refused a task"))
+        }
+        // Refused submissions are not stored.
+        if sequence > watermark + 1 { absorb(.sequencesSkipped(client.handle, upTo: sequence - 1)) }
+        do throws(WireError) {
+            try define(job, client)
+            try take(.submit, flags: isRepeated ? Submission.isRepeated : 0, from: client) {
+                $0.submissionHead(
+                    sequence: sequence, function: Self.definitionNumber, options: Self.definitionNumber,
+                    kind: job.kind, parent: nil, dependencies: [])
+                $0.inlinePayload(arguments.codec, arguments.bytes)
+            }
+        } catch {
+            return hosting.services.taskEnded(id, .failed("it cannot be submitted: \(error)"))
+        }
+        guard core.task(id) == nil else { return }
+        // The reasons are those of the moment, such as a lack of workers or memory.
+        hosting.services.taskEnded(id, .notRun(client.refused[sequence]?.message ?? "a task was refused"))
+    }
+
+    private func closeJob(_ session: SessionID) {
+        definedJobs.remove(session)
+        if let client = client(session), client.isJob { sessions.close(client) }
+    }
+
+    /// The last leader may have stored the end of a run or a job, and not what follows from it.
+    func dropLeftovers(besides jobs: [Job]) {
+        let known = Dictionary(jobs.map { ($0.session, $0) }) { first, _ in first }
+        for client in peers.allClients() where client.isJob {
+            guard let job = known[client.about.session] else {
+                closeJob(client.about.session)
+                continue
+            }
+            for sequence in core.tasks(of: client.handle).map({ tasks[$0].id.sequence })
+            where job.runs[sequence] == nil {
+                absorb(.released(client.handle, first: sequence, count: 1))
+            }
+        }
+    }
+
+    private func session(of job: Job) -> ClientPeer {
+        if let client = client(job.session) { return client }
+        let versions = [("python", job.python), ("cloudpickle", job.cloudpickle)].filter { !$0.1.isEmpty }
+        let hello = Hello(
+            role: .client, session: job.session,
+            fields: ([("name", job.title)] + versions).map { Field($0, .string($1)) },
+            keyName: ClientPeer.keyNameOfJobs)
+        let handle = tables.openSession(job.session)
+        let client = ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: state.isDurable, now: now)
+        observer?.accepted(job.session, client.link)
+        peers.insert(client)
+        return client
+    }
+
+    /// A restored session may have the definitions or not, and repeating them has no effect.
+    private func define(_ job: Job, _ client: ClientPeer) throws(WireError) {
+        if definedJobs.contains(job.session) { return }
+        try take(.defineFunction, from: client) {
+            $0.functionHead(function: Self.definitionNumber, kind: job.kind, digest: job.digest)
+            $0.inlinePayload(job.definition.codec, job.definition.bytes)
+        }
+        try take(.defineOptions, from: client) {
+            $0.uint32(Self.definitionNumber)
+            $0.raw(job.options)
+        }
+        if let code = job.code {
+            try take(.defineFunction, from: client) {
+                $0.functionHead(function: CodeSetup.number, kind: .python, digest: CodeSetup.digest)
+                $0.inlinePayload(.neutral, CodeSetup.definition)
+            }
+            try take(.setup, from: client) {
+                $0.uint32(CodeSetup.number)
+                $0.uint32(0)
+                $0.inlinePayload(code.codec, code.bytes)
+            }
+        }
+        definedJobs.insert(job.session)
+    }
+
+    private func take(
+        _ type: RecordType, flags: UInt8 = 0, from client: ClientPeer, body: (inout ByteWriter) -> Void
+    ) throws(WireError) {
+        var writer = ByteWriter()
+        let start = writer.beginRecord(type, flags: flags)
+        body(&writer)
+        writer.endRecord(start)
+        let frame = StoredRecord((writer.take(), []), .ofNoPeer).frame
+        try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
+            var reader = ByteReader(bytes)
+            try clientRecords.take(try reader.record(attachmentsBefore: 0), bytes, of: frame, from: client)
+        }
+    }
+
+    /// Does what the services ask for, as far as their entries are stored.
+    func performEffects() {
+        hosting.follow()
+        while let effect = hosting.host.nextEffect() { perform(effect) }
+    }
+
+    private func perform(_ effect: ServiceEffect) {
+        switch effect {
+        case .reply(let reply, let caller):
+            hosting.reply(reply, to: caller)
+        case .run(let job, let sequence, let arguments, let isRepeated):
+            run(job, sequence: sequence, arguments: arguments, isRepeated: isRepeated)
+        case .release(let task):
+            if let session = core.session(task.session) {
+                absorb(.released(session, first: task.sequence, count: 1))
+            }
+        case .cancel(let id, let scope):
+            if let task = core.task(id) { absorb(.cancelRequested(task, scope)) }
+        case .closeJob(let session): closeJob(session)
+        case .message(let message, let session):
+            hosting.send(message, toWorker: session)
+        case .warn(let text): logger.warning("\(text)")
+        }
+    }
+}
