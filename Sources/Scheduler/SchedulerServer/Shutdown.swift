@@ -97,8 +97,8 @@ final class Shutdown: Part {
         let (status, clients) = (core.status(), peers.allClients().filter { !$0.isDurable })
         var unfinished = clients.reduce(0) { $0 + Int(core.snapshot(of: $1.handle)?.unfinished ?? 0) }
         // A reader of a stored batch can attach again at the next scheduler.
-        for (original, attached) in results.batches.attached where state.sessions.contains(tasks[original].id.session)
-        {
+        for (original, attached) in results.batches.attached
+        where state.sessions.contains(tasks[original].id.session) {
             unfinished -= attached.count {
                 core.awaitsOriginal($0) && peers.client(tasks[$0].client)?.isDurable == false
             }

@@ -29,7 +29,8 @@ enum DebugFunctions {
                     post(message)
                     return nil
                 }
-                return message.reply(.dumped, BuiltinModule.channel.takeDump { cpython_raise_in_child(signal) })
+                return message.reply(
+                    .dumped, BuiltinModule.channel.takeDump { cpython_raise_in_child(signal) })
             }
             return try python.int(Int(BuiltinModule.channel.dumpDescriptor))
         }

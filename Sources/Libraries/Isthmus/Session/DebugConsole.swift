@@ -44,7 +44,8 @@ final class DebugConsole: Sendable {
     private func serve(_ session: ClientSession) {
         while let message = next() {
             // Workers have all Python source that a Swift program has sent.
-            let reply = message.kind == .sourceRequest ? [:] : Self.terminal.withLock { _ in show(message, session) }
+            let reply =
+                message.kind == .sourceRequest ? [:] : Self.terminal.withLock { _ in show(message, session) }
             if let reply { answer(message, reply, session) }
         }
     }

@@ -37,10 +37,13 @@ struct StackReport: Codable, Sendable {
         View("stack", parameters: ["id"]) { arguments in
             let text = try arguments.text("id")
             guard let id = TaskID(text) else {
-                throw ViewFailure(.invalid, "\"\(text.prefix(80))\" is no task's id; `isthmus tasks` lists them")
+                throw ViewFailure(
+                    .invalid, "\"\(text.prefix(80))\" is no task's id; `isthmus tasks` lists them")
             }
             let reply = try await control.call(DebugMessage.service, verb: "stack", name: "\(id)")
-            guard let stack = reply.string else { throw ViewFailure(.notFound, reply["message"]?.string ?? "") }
+            guard let stack = reply.string else {
+                throw ViewFailure(.notFound, reply["message"]?.string ?? "")
+            }
             return StackReport(stack: stack)
         }
     }

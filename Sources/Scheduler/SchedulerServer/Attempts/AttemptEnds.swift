@@ -156,7 +156,8 @@ final class AttemptEnds: Part {
             return
         }
         let original = objects[task].original
-        let storage = original == nil && protection.isRecomputable ? ledger.lineages.keepLineage(of: task) : .stored
+        let storage =
+            original == nil && protection.isRecomputable ? ledger.lineages.keepLineage(of: task) : .stored
         guard commit(ended, storage: storage) else {
             objects[task].lineage = nil
             return objects.remove(reference.object.id)

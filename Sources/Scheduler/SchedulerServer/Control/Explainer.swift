@@ -234,7 +234,9 @@ final class Explainer: Part {
 
     /// The last line of the traceback, which names the exception, if it is still kept.
     private func lastOutput(of id: TaskID) -> [String] {
-        guard let traceback = telemetry.history.outputs[id]?.first(where: { $0.kind == .traceback }) else { return [] }
+        guard let traceback = telemetry.history.outputs[id]?.first(where: { $0.kind == .traceback }) else {
+            return []
+        }
         guard let last = traceback.bytes.split(separator: UInt8(ascii: "\n")).last else { return [] }
         return [String(decoding: last.prefix(Limits.fieldValueBytesMax), as: UTF8.self)]
     }

@@ -43,7 +43,8 @@ final class Breakpoints: Part {
     var wakeUp: Microseconds { debuggers.reduce(.max) { min($0, $1.stepEnds) } }
 
     func take(_ message: DebugMessage, from worker: SessionID, _ host: ServiceHost) {
-        guard let debugger = debuggers.first(where: { $0.stop.number == message.number && $0.worker == worker })
+        guard
+            let debugger = debuggers.first(where: { $0.stop.number == message.number && $0.worker == worker })
         else {
             // Any other message has crossed a refusal.
             if message.kind == .paused { debuggers.append(Debugger(message, worker: worker)) }
@@ -60,7 +61,8 @@ final class Breakpoints: Part {
             debugger.stepEnds = host.now + Limits.debuggerStepTimeout
         case .continued: remove(debugger, showing: message.text)
         case .stackRequest, .stack, .dumpRequest, .dumped, .answer, .refused:
-            host.warn(DebugMessage.service, "worker \(worker) has sent the unexpected message \(message.kind)")
+            host.warn(
+                DebugMessage.service, "worker \(worker) has sent the unexpected message \(message.kind)")
         }
     }
 
@@ -105,7 +107,9 @@ final class Breakpoints: Part {
         }
         var busyClients = Set(debuggers.lazy.filter { $0.shownOn != nil }.map(\.client))
         for debugger in debuggers where debugger.question != nil {
-            if debugger.shownOn != nil || busyClients.insert(debugger.client).inserted { showQuestion(of: debugger) }
+            if debugger.shownOn != nil || busyClients.insert(debugger.client).inserted {
+                showQuestion(of: debugger)
+            }
         }
     }
 

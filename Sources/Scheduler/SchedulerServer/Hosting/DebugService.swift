@@ -61,7 +61,8 @@ final class DebugService: Part, UnstoredService {
             if ["", "native"].contains(about.backend) {
                 return say("is on \(place), which is of an earlier release; upgrade it to see stacks")
             }
-            return say("runs on the backend \(about.backend); only the tools of that engine can show its stack")
+            return say(
+                "runs on the backend \(about.backend); only the tools of that engine can show its stack")
         }
         let function = tasks.holds(handle) ? displayName(of: tasks[handle]) : ""
         let heading =
@@ -103,7 +104,8 @@ extension Part {
         if state.phase == .inside, case .inside(let parent, _, _)? = core.explain(task) {
             return execution(of: parent)
         }
-        guard [.assigned, .following].contains(state.phase), let worker = state.worker.flatMap({ peers.worker($0) }),
+        guard [.assigned, .following].contains(state.phase),
+            let worker = state.worker.flatMap({ peers.worker($0) }),
             !worker.isClosed
         else { return nil }
         return (AttemptID(task: state.id, number: state.attempt), worker)

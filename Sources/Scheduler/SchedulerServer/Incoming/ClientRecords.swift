@@ -175,7 +175,9 @@ final class ClientRecords: Part {
             let missing = frame.missingBytes(of: record)
             guard missing == 0 else { throw SubmitRefusal(lacking: missing) }
             asked = try usable(options, size: size, isDirect: submission.isDirect, of: client)
-            if record.flags & Submission.isValue != 0 { try results.values.checkRoom(forPut: size, of: client) }
+            if record.flags & Submission.isValue != 0 {
+                try results.values.checkRoom(forPut: size, of: client)
+            }
             if asked.sharing.isShared { try ledger.actors.check(asked.sharing, of: submission.kind) }
             requirement = try catalog.requirement(
                 of: function, codec: arguments.codec, asked.placement, options: options, of: client)

@@ -40,7 +40,9 @@ final class WorkerRecords: Part {
         case .workerStarted, .returned:
             for attempt in try listedAttempts(record, bytes) {
                 if mayBeDirect(attempt) {
-                    attempts.direct.postpone(attempt) { [unowned self] in take(attempt, in: record, from: worker) }
+                    attempts.direct.postpone(attempt) { [unowned self] in
+                        take(attempt, in: record, from: worker)
+                    }
                 } else {
                     take(attempt, in: record, from: worker)
                 }

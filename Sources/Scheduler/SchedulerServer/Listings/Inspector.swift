@@ -166,7 +166,8 @@ final class Inspector: Part {
     func summary(of task: EndedTask) -> TaskSummary {
         let worker = worker(task.worker)
         return TaskSummary(
-            id: task.id, state: .ended, name: telemetry.history.endedNames[task.id] ?? functions.name(task.function),
+            id: task.id, state: .ended,
+            name: telemetry.history.endedNames[task.id] ?? functions.name(task.function),
             kind: functions.kind(task.function), attempt: task.attempt,
             worker: task.worker.rawValue == 0 ? nil : task.worker, workerName: worker?.about.name,
             age: now - task.submitted, status: task.status, reason: task.reason,

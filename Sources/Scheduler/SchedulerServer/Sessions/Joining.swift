@@ -135,7 +135,8 @@ final class Joining: Part {
             ]
                 + (uploads
                     ? [Field("upload_bytes", .unsigned(UInt64(configuration.objects.objectBytesMin)))] : [])
-                + stateFields(isDurable: client.isDurable) + hosting.serviceFields + catalog.placements.engineFields
+                + stateFields(isDurable: client.isDurable) + hosting.serviceFields
+                + catalog.placements.engineFields
                 + configuration.hostFields,
             now: now)
     }

@@ -201,7 +201,8 @@ final class ReturningWorkers: Part {
     /// Lets draining workers leave without waiting for the next scheduler, if all outcomes are stored.
     func confirmOutcomesAtStop() {
         guard state.lastEnd <= state.toldUpTo else { return }
-        for worker in peers.allWorkers() where worker.about.backend.isEmpty && !attempts.ends.hasUncommitted(worker) {
+        for worker in peers.allWorkers()
+        where worker.about.backend.isEmpty && !attempts.ends.hasUncommitted(worker) {
             if let frame = worker.reports.lastFrame ?? worker.reports.unrecorded?.frame {
                 confirm(frame, to: worker)
             }

@@ -70,10 +70,14 @@ final class TaskHistory: Part {
                 break
             }
         }
-        if !isLast, outcome.head().status == .cancelled, let stack = kept.first(where: { $0.kind == .traceback }) {
+        if !isLast, outcome.head().status == .cancelled,
+            let stack = kept.first(where: { $0.kind == .traceback })
+        {
             let lines = String(decoding: stack.bytes, as: UTF8.self).split(separator: "\n")
             let frames = lines.filter { $0.hasPrefix("  ") }.suffix(Limits.deadlineStackLinesMax)
-            if !frames.isEmpty { stoppedAt.keep((attempt.number, frames.joined(separator: "\n")), of: attempt.task) }
+            if !frames.isEmpty {
+                stoppedAt.keep((attempt.number, frames.joined(separator: "\n")), of: attempt.task)
+            }
         }
         if isLast { outputs.keep(kept, of: attempt.task) }
         guard !isLast || live[attempt.task] != nil else { return }

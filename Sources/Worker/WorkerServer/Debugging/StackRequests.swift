@@ -36,7 +36,9 @@ struct StackRequests {
     /// If the attempt does not stop, its executor is killed, and can then tell nothing any more.
     mutating func noteStop(of attempt: AttemptID, now: Instant) {
         guard open.count < Limits.stacksOfStopsMax else { return }
-        add(DebugMessage(.stackRequest, attempt, number: Self.afterStop), at: now + Limits.stackDelayAfterStop)
+        add(
+            DebugMessage(.stackRequest, attempt, number: Self.afterStop), at: now + Limits.stackDelayAfterStop
+        )
     }
 
     func stackAtStop(of attempt: AttemptID) -> String? { kept.last { $0.attempt == attempt }?.text }
@@ -53,8 +55,10 @@ struct StackRequests {
                 continue
             }
             guard process.fields[DebugMessage.service] != nil, request.asked != .dumpRequest else {
-                let why = request.asked == nil ? "Only Python code has a stack." : "The executor does not answer."
-                answer(question, why + "\n" + StackText.describe(process: process.processID), of: process, link)
+                let why =
+                    request.asked == nil ? "Only Python code has a stack." : "The executor does not answer."
+                answer(
+                    question, why + "\n" + StackText.describe(process: process.processID), of: process, link)
                 continue
             }
             let kind: DebugMessage.Kind = request.asked == nil ? .stackRequest : .dumpRequest
@@ -72,7 +76,9 @@ struct StackRequests {
                 "Python does not answer, probably because compiled code holds the GIL.\n"
                 + (threads ?? "No frames of the task's Python code could be read.")
         }
-        guard let place = open.firstIndex(where: { $0.question == message.reply(.stackRequest) }) else { return }
+        guard let place = open.firstIndex(where: { $0.question == message.reply(.stackRequest) }) else {
+            return
+        }
         answer(open.remove(at: place).question, text, of: process, link)
     }
 
