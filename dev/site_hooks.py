@@ -5,7 +5,7 @@ from __future__ import annotations
 import html
 import re
 import shutil
-from importlib import metadata
+import sys
 from pathlib import Path
 
 from mkdocs.config.defaults import MkDocsConfig
@@ -29,7 +29,7 @@ def on_page_markdown(markdown: str, *, page: Page, **_: object) -> str:
 def on_post_build(*, config: MkDocsConfig) -> None:
     """The site has its own copy of everything, so that it loads nothing from another host."""
     site = Path(config.site_dir)
-    (script,) = (file for file in metadata.files("artoo-mermaid") or [] if file.name == SCRIPT)
-    (site / SCRIPT).write_bytes(script.read_binary())
+    # `dev/setup.sh --docs` installs it.
+    shutil.copy(Path(sys.prefix, "mermaid/artoo_mermaid/assets", SCRIPT), site)
     if DOCC.exists():
         shutil.copytree(DOCC, site / "swift", dirs_exist_ok=True)
