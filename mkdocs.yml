@@ -9,6 +9,8 @@ theme:
   name: readthedocs
   # It would be loaded from another host. Pygments colours the code when the site is built.
   highlightjs: false
+  # The sidebar scrolls to the current page, which would hide the search box on the first page.
+  include_homepage_in_sidebar: false
 extra_css: [style.css]
 
 markdown_extensions:
