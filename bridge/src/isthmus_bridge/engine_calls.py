@@ -11,7 +11,15 @@ import sys
 import threading
 from contextvars import ContextVar
 
-__all__ = ["ONLY_NATIVE", "EngineCall", "LimitError", "attempt", "forget_thread", "pass_breakpoints", "require_native"]
+__all__ = [
+    "ONLY_NATIVE",
+    "EngineCall",
+    "LimitError",
+    "attempt",
+    "forget_thread",
+    "pass_breakpoints",
+    "require_native",
+]
 
 ONLY_NATIVE = (
     'works only on the workers of Isthmus, and this task runs on an engine: submit it with backend="native"'
@@ -72,7 +80,7 @@ def pass_breakpoints() -> None:
 
 def _at_breakpoint(*args: object, **options: object) -> None:
     if not _candidates():
-        sys.__breakpointhook__(*args, **options)
+        sys.__breakpointhook__(*args, **options)  # noqa: T100 - the engine's own code has asked for it
         return
     frame = sys._getframe(1)
     place = f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"

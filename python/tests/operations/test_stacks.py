@@ -28,6 +28,12 @@ def _by_value():
     cloudpickle.unregister_pickle_by_value(sys.modules[__name__])
 
 
+@pytest.fixture(autouse=True)
+def _idle(cluster):
+    """Wait until the cancelled tasks of the last test have ended, or were killed with their executors."""
+    cluster.options(resources={"cpu": 2}).submit(abs, 1).result(60)
+
+
 def sleeps(_=None):
     time.sleep(600)
 
@@ -55,6 +61,12 @@ async def outer_async(function, secret):
 
 def names(text):
     return re.findall(rf'File "{re.escape(__file__)}", line \d+, in (\w+)', text)
+
+
+def shows(text, chain):
+    """Without the GIL, all threads are shown, also those that earlier tasks have left behind."""
+    stacks = text.split("most recent call last") if holds_gil in chain else [text]
+    return [function.__name__ for function in chain] in map(names, stacks)
 
 
 def stack_with(future, words):
@@ -89,7 +101,7 @@ CASES = pytest.mark.parametrize(
 def test_the_stack_has_the_frames_of_the_task_and_no_values(cluster, options, chain):
     with running(cluster.options(**options), *chain[:2], "hunter2") as future:
         text = stack_with(future, f"in {chain[-1].__name__}")
-        assert names(text) == [function.__name__ for function in chain]
+        assert shows(text, chain), text
         assert text.startswith(f"Task {future.task_id} ")
         assert "hunter2" not in text
         assert "isthmus_bridge" not in text
@@ -101,16 +113,15 @@ def test_the_stack_has_the_frames_of_the_task_and_no_values(cluster, options, ch
 def test_a_timeout_says_where_the_task_was(cluster, options, chain):
     error = cluster.options(timeout=0.8, grace=1, **options).submit(*chain[:2], None).exception(60)
     assert isinstance(error, isthmus.TaskTimeout)
-    assert names(str(error.__cause__)) == [function.__name__ for function in chain]
+    assert shows(str(error.__cause__), chain), error.__cause__
 
 
 @pytest.mark.timing
 @pytest.mark.parametrize("function", [sleeps, holds_gil])
 def test_so_does_a_deadline(cluster, function):
-    cluster.submit(abs, 1).result()
     error = cluster.options(deadline=1.5, grace=1).submit(outer, function, None).exception(60)
     assert isinstance(error, isthmus.DeadlineExceeded)
-    assert names(str(error)) == ["outer", function.__name__]
+    assert shows(str(error), [outer, function]), error
 
 
 @pytest.mark.parametrize("number", [signal.SIGSEGV, signal.SIGTERM])

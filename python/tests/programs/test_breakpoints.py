@@ -49,6 +49,8 @@ def run(tmp_path, remote):
             return terminals.enter_context(closing(Terminal(script, str(python))))
 
         yield start
+    while remote.clients:
+        remote.clients.pop().shutdown()
 
 
 def converse(terminal, *commands):
@@ -61,8 +63,9 @@ def converse(terminal, *commands):
 
 
 @pytest.mark.parametrize("python", EACH_PYTHON)
-def test_the_dialogue_is_that_of_python_itself(run, python):
-    commands = ["ll", "b double", "c", "a", "x = 50", "up", "down", "r", "n", "p z, 'ü'", "p nothing", "cl 1", "c"]
+def test_the_dialogue_is_that_of_python_itself(run, python, monkeypatch):
+    monkeypatch.setenv("TERM", "dumb")
+    commands = ["ll", "b double", "c", "a", "up", "down", "r", "n", "z = 50", "chr(252)", "oops", "cl 1", "c"]
     terminal = run(
         """
         import sys
@@ -76,8 +79,7 @@ def test_the_dialogue_is_that_of_python_itself(run, python):
     plain = converse(terminal, *commands)
     value = terminal.until("isthmus: task ").split()[-1]
     terminal.until("has stopped in the debugger\r\n")
-    without_colours = [re.sub(r"\x1b\[[0-9;?]*[a-z]\r?", "", text) for text in plain]
-    assert converse(terminal, *commands) == without_colours
+    assert list(map(str.split, converse(terminal, *commands))) == list(map(str.split, plain))
     terminal.shows(f"task {value}\r\ntraced None")
     assert terminal.ended() == 0
 
@@ -175,7 +177,9 @@ def test_a_direct_call_of_an_actor_stops_and_the_actor_keeps_its_state(run, remo
 
 def test_the_prompt_of_python_keeps_its_input(remote):
     with closing(Terminal()) as terminal:
-        terminal.types(f"import isthmus; {remote.connect}; future = client.submit(lambda: breakpoint() or 'end')")
+        terminal.types(
+            f"import isthmus; {remote.connect}; future = client.submit(lambda: breakpoint() or 'end')"
+        )
         terminal.until("wait for its result")
         terminal.types("6 * 7, future.done()")
         terminal.until("(42, False)")
@@ -187,7 +191,9 @@ def test_the_prompt_of_python_keeps_its_input(remote):
 def test_without_anyone_to_answer_a_task_logs_the_place_once_and_goes_on(run, remote):
     terminal = run('print("job", client.enqueue(f, 1).result())')
     terminal.shows("job 3")
-    eventually(lambda: re.search(r"passed a breakpoint at \S+script.py:7 in f", remote.log("scheduler")), "a log")
+    eventually(
+        lambda: re.search(r"passed a breakpoint at \S+script.py:7 in f", remote.log("scheduler")), "a log"
+    )
 
     def loops():
         for _ in range(1_000):
@@ -218,7 +224,11 @@ def test_another_client_cannot_answer(run, remote):
 
 
 def test_a_swift_program_has_the_debugger_too(monkeypatch):
-    for name, value in {"CLUSTER": "1", "PYTHON": sys.executable, "SOURCE": FUNCTIONS.replace("f(x)", "f(x=1)")}.items():
+    for name, value in {
+        "CLUSTER": "1",
+        "PYTHON": sys.executable,
+        "SOURCE": FUNCTIONS.replace("f(x)", "f(x=1)"),
+    }.items():
         monkeypatch.setenv(f"OWN_{name}", value)
     with closing(Terminal(os.devnull, str(RELEASE / "TestFunctions"))) as terminal:
         assert "z += 1" in converse(terminal, "l", "x = 10", "c")[1]

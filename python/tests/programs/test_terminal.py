@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import pty
-import select
 import signal
 import subprocess
 import sys
@@ -15,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from client_support import HERE, ROOT, eventually
+from client_support import eventually
 from kit.cluster import BINARY, RELEASE
 from terminal_support import DEADLINE_SECONDS, Terminal
 

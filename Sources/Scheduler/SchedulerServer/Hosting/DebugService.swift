@@ -98,7 +98,7 @@ final class DebugService: Part, UnstoredService {
 }
 
 extension Part {
-    /// The worker of a task, and the attempt that it knows: that of the outer task, if one runs inside another.
+    /// The worker of a task, and the attempt that it knows: the outer one, if a task runs inside another.
     func execution(of task: TaskHandle) -> (attempt: AttemptID, worker: WorkerPeer)? {
         guard let state = core.snapshot(of: task) else { return nil }
         if state.phase == .inside, case .inside(let parent, _, _)? = core.explain(task) {

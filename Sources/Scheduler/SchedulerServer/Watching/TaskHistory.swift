@@ -57,7 +57,7 @@ final class TaskHistory: Part {
     /// A paragraph on where the last attempt was when it was stopped; empty if that is not known.
     func stackAtStop(of entry: TaskEntry) -> String {
         guard let stopped = stoppedAt[entry.id], stopped.attempt == entry.attempt else { return "" }
-        return "\nStack (most recent call last):\n" + stopped.frames
+        return "\n" + stopped.frames
     }
 
     func keepOutput(of attempt: AttemptID, _ outcome: StoredRecord, isLast: Bool) {
@@ -74,7 +74,9 @@ final class TaskHistory: Part {
             let stack = kept.first(where: { $0.kind == .traceback })
         {
             let lines = String(decoding: stack.bytes, as: UTF8.self).split(separator: "\n")
-            let frames = lines.filter { $0.hasPrefix("  ") }.suffix(Limits.deadlineStackLinesMax)
+            // The other lines would say that the task was cancelled.
+            let frames = lines.filter { $0.hasPrefix("  ") || $0.hasSuffix("(most recent call last):") }
+                .suffix(Limits.deadlineStackLinesMax)
             if !frames.isEmpty {
                 stoppedAt.keep((attempt.number, frames.joined(separator: "\n")), of: attempt.task)
             }

@@ -170,7 +170,9 @@ class Debugger(pdb.Pdb):
 def _task_frames(frame: FrameType | None) -> list[FrameType]:
     """This frame and its callers, up to where the bridge or an event loop has called the task."""
     frames = []
-    while frame is not None and not is_of_bridge(frame) and frame.f_globals.get("__name__") != "asyncio.events":
+    while (
+        frame is not None and not is_of_bridge(frame) and frame.f_globals.get("__name__") != "asyncio.events"
+    ):
         frames.append(frame)
         frame = frame.f_back
     return frames

@@ -34,13 +34,19 @@ def describe(attempt: guests.Attempt) -> str:
         return _formatted([(_call(guest.attempt), frames_of(guest)) for guest in concurrent])
     main = _callers(threads.get(threading.main_thread().ident or 0))
     if running is None and not is_host:
-        return _formatted([("The task has not begun. Its executor is here", main)]) or "The task has not begun."
+        return (
+            _formatted([("The task has not begun. Its executor is here", main)]) or "The task has not begun."
+        )
     if running != attempt and not is_host:
         return "The task waits there for its executor, or has just ended."
     is_constructed = guests.host.is_serial or guests.host.concurrent is not None
     is_idle = is_host and is_constructed and running in (None, attempt)
     stacks = [] if is_idle else [("Stack" if running in (None, attempt) else _call(running), main)]
-    lack = "The actor runs no call now." if is_idle else "The task is in compiled code, or is beginning or ending."
+    lack = (
+        "The actor runs no call now."
+        if is_idle
+        else "The task is in compiled code, or is beginning or ending."
+    )
     others = [
         (f"Another thread of its process, {thread.name}", _callers(threads.get(thread.ident or 0)))
         for thread in threading.enumerate()
@@ -115,7 +121,9 @@ def _formatted(stacks: list[tuple[str, list[FrameType]]]) -> str:
             if not is_of_bridge(frame)
         ]
         if len(lines) > _FRAMES_MAX:
-            lines[_FRAMES_MAX // 2 : -_FRAMES_MAX // 2] = [f"  ... {len(lines) - _FRAMES_MAX} frames left out"]
+            lines[_FRAMES_MAX // 2 : -_FRAMES_MAX // 2] = [
+                f"  ... {len(lines) - _FRAMES_MAX} frames left out"
+            ]
         if lines:
             parts += f"{title} (most recent call last):", *lines
     if len(stacks) > _STACKS_MAX:

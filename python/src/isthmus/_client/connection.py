@@ -25,7 +25,7 @@ from .._future_owner import debugging
 from .._graph import asks_for_native_workers
 from .._graph import run as _run  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
 from .._link.outage import Timeout
-from .._link.output import Forwarder, is_interactive, is_watched
+from .._link.output import Forwarder, can_debug, is_watched
 from .._map import feed as _feed  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
 from .._outcomes import surveyors
 from .._owner import engine_of
@@ -138,7 +138,7 @@ class Connection:
         hello |= introduction(address, given.name, given.lease, given.durability, given.is_detached)
         if given.discards:
             hello["discard"] = True
-        if not given.is_detached and is_interactive():
+        if not given.is_detached and can_debug():
             hello["debugging"] = True
         engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, given.reconnect_timeout)
         if "debugging" in hello:

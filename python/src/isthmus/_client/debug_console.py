@@ -23,6 +23,7 @@ from typing import Any, Final
 
 from isthmus_bridge.debugging import messages
 
+from .._base.interrupts import is_interactive
 from .._base.source_lines import is_ours
 from .._engine.engine import Engine
 from .._protocol.service_records import call_body
@@ -113,13 +114,18 @@ class _Console:
     def _at_terminal(self, text: str) -> _Answer:
         was_free = None
         while not self._is_void():
+            if isinstance(getattr(sys, "last_value", None), KeyboardInterrupt) and not is_interactive():
+                # Ctrl-C has ended the script, which now waits for its tasks.
+                raise EOFError
             # A terminal that is not the controlling one has no foreground.
             with contextlib.suppress(OSError):
                 if os.tcgetpgrp(0) != os.getpgrp():
                     return {"refusal": "its client runs in the background of its terminal"}
             is_free = _is_terminal_free()
             if is_free != was_free:
-                notice = "\r\nisthmus: a task has stopped at a breakpoint; wait for its result to debug it\r\n"
+                notice = (
+                    "\r\nisthmus: a task has stopped at a breakpoint; wait for its result to debug it\r\n"
+                )
                 self._show(text if is_free else notice)
                 was_free = is_free
             if not is_free:
@@ -147,7 +153,9 @@ class _Console:
                     return None
                 time.sleep(_POLL_SECONDS)
             line: Future[str] = Future()
-            reader = threading.Thread(target=_read, args=(kernel, text, line), name="isthmus-input", daemon=True)
+            reader = threading.Thread(
+                target=_read, args=(kernel, text, line), name="isthmus-input", daemon=True
+            )
             reader.start()
             while not wait([line], _POLL_SECONDS).done:
                 if self._is_void() or is_interrupted.is_set() or builtins.input != kernel.raw_input:
