@@ -7,10 +7,13 @@ import re
 import shutil
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from mkdocs.config.defaults import MkDocsConfig
-from mkdocs.structure.pages import Page
 from mkdocs.utils import get_relative_url
+
+if TYPE_CHECKING:
+    from mkdocs.config.defaults import MkDocsConfig
+    from mkdocs.structure.pages import Page
 
 DOCC = Path(__file__).resolve().parents[1] / ".build/Isthmus.doccarchive"
 DOCC_LINK = '<p><a href="../swift/documentation/isthmusembedded/"><b>Open the Swift API reference</b></a></p>'
