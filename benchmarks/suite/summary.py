@@ -11,8 +11,8 @@ EQUAL_MIN, EQUAL_MAX = 0.9, 1.1
 _POOL = "ProcessPoolExecutor"
 #: By part, row and peer: a title, and after its colon a reason that holds whichever side is ahead.
 CASES = {
-    ("tasks", "submit each, gather all", "Ray"): "empty tasks: they travel in batches",
-    ("swift_calls", "many calls at once", "FastAPI, bare socket"): "many calls from Swift: batches, no HTTP",
+    ("tasks", "submit each, gather all", "Ray"): "empty tasks: they travel in bundles",
+    ("swift_calls", "many calls at once", "FastAPI, bare socket"): "many calls from Swift: bundles, no HTTP",
     ("actors", "calls of an actor, one at a time", "Ray's compiled graph"): (
         "a lone call of an actor: it goes straight to its process"
     ),
