@@ -17,8 +17,8 @@ from ._base.durations import Duration, in_seconds
 from ._base.persisted import futures_of
 from ._base.threaded import call_in_loop
 from ._completion import replaced
-from ._ledger import lacks_value
 from ._future_owner import Owner
+from ._ledger import lacks_value
 from .future import Future
 
 if TYPE_CHECKING:

@@ -196,7 +196,8 @@ def test_each_refusal_gives_its_reason(cluster: Client) -> None:
     refused(failed(cluster.submit(abs, cluster.submit(abs, bad))), f"failed first.*{bad.task_id}")
     refused(cluster.submit(id, threading.Lock()), "never submitted")
     refused(failed(cluster.submit(isthmus.command("false"))), "Swift function or a command")
-    refused(failed(cluster.stream(lambda: (1 / 0 for _ in "a")).future), "stream")
+    stream = cluster.stream(lambda: (1 / 0 for _ in "a"))
+    refused(failed(stream.future), "stream")
     with cluster.actor(dict) as actor:
         for key in ("small", bytes(100_000)):
             refused(failed(actor.pop(key)), "call of an actor")

@@ -21,10 +21,10 @@ from isthmus_bridge.runtime.imports import stamp
 
 from .._base import limits
 from .._code import stale
+from .._future_owner import Owner
 from .._ledger import PICKLED
 from .._outcomes import Outcome
 from ..errors import ClusterError
-from .._future_owner import Owner
 from ..future import Future
 
 T = TypeVar("T")

@@ -22,10 +22,10 @@ from isthmus_bridge import cancellation
 from isthmus_bridge.runtime import guests, task_end
 
 from .._base import limits
+from .._future_owner import Awaited
 from .._link.outbox import Outbox
 from .._protocol import attempt_records as records
 from ..errors import ClusterError
-from .._future_owner import Awaited
 from ..future import Future
 from .inner import InnerTasks
 from .lead import Lead

@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any
 
 from .._base import limits
+from .._future_owner import Awaited, run_callbacks
 from .._ledger import Callbacks, Ledger, OpenCalls
 from .._link import authkey
 from .._link.link import Link
@@ -26,7 +27,6 @@ from .._link.outage import Outage, Timeout
 from .._protocol import wire
 from .._transport.search import Search
 from ..errors import ClusterError, ForkedClientError
-from .._future_owner import Awaited, run_callbacks
 from ..future import Future
 from .blocking import AsyncWait, BlockedTask, Waiters
 from .cancelling import Cancelling

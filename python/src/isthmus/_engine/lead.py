@@ -25,9 +25,9 @@ from collections.abc import Callable
 
 from .._base import limits
 from .._base.threaded import Stop, stop_of_thread
+from .._future_owner import Awaited
 from .._ledger import sleep_until_done
 from .._link.link import Link
-from .._future_owner import Awaited
 from ..future import Arrival, Future
 from .waiting import CancellationCheck, running_loop
 from .waker import CLOSED, Waker

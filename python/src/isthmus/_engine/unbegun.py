@@ -11,9 +11,9 @@ from collections.abc import Callable
 from typing import Any
 
 from .._base import limits
+from .._future_owner import run_callbacks
 from .._link.link import Link
 from .._protocol import wire
-from .._future_owner import run_callbacks
 from ..future import Future
 from .lead import Lead
 from .waiting import Condition

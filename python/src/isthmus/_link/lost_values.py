@@ -10,8 +10,8 @@ from collections.abc import Callable
 from concurrent.futures._base import FINISHED
 from typing import Any
 
-from .._ledger import UNFETCHED, is_unfetched, settle
 from .._future_owner import Owner
+from .._ledger import UNFETCHED, is_unfetched, settle
 from ..future import Future, set_lost
 
 

@@ -17,8 +17,8 @@ from .._base import limits
 from .._base.durations import Duration, in_seconds
 from .._engine.engine import Engine
 from .._engine.subtasks import Attempt
-from .._ledger import EXCEPTION, NOTHING, RAW, VALUE, Entry, outcome_lock
 from .._future_owner import Awaited, run_callbacks
+from .._ledger import EXCEPTION, NOTHING, RAW, VALUE, Entry, outcome_lock
 from ..future import Arrival
 from .confirmation import Confirmation
 
