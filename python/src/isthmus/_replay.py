@@ -112,7 +112,7 @@ class _Loader:
             current.dependencies = dependencies.Dependencies(inputs, self._input)
             known = (self._load(self._payload(definition)),) if definition else ()
             payload = self._payload(arguments)
-            function, args, kwargs = *known, *self._load(payload)
+            function, args, kwargs = known + tuple(self._load(payload))
             function = function.function if type(function) is CachedFunction else function
             if str(getattr(function, "__module__", "")).startswith(_OF_OPERATIONS):
                 raise self._refusal("internal")

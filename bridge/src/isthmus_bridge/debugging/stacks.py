@@ -113,7 +113,7 @@ def _waiting_coroutines(frames: list[FrameType]) -> list[tuple[str, list[FrameTy
 
 
 def _formatted(stacks: list[tuple[str, list[FrameType]]]) -> str:
-    parts = []
+    parts: list[str] = []
     for title, frames in stacks[:_STACKS_MAX]:
         lines = [
             f'  File "{frame.f_code.co_filename}", line {frame.f_lineno}, in {frame.f_code.co_name}'
