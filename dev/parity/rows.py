@@ -272,7 +272,7 @@ ROWS: dict[str, list[Row]] = {
         Row(
             "other members of a future",
             "Future.add_done_callback; Future.cancelled; Future.running; Future.set_*; Future.has_failed; "
-            "Future.sequence_in",
+            "Future.sequence_in; Future(function); Future(arguments)",
             "",
             _CONCURRENT,
         ),
