@@ -149,9 +149,17 @@ def _stop_blocking_guest(imports: list[str]) -> None:
         raise TaskCancelled(guest.reason)
 
 
+def _with_note(error: TaskCancelled, note: str) -> TaskCancelled:
+    """`add_note` is missing in Python 3.10."""
+    if note:
+        error.args = (f"{error}\n{note}",)
+    return error
+
+
 def install() -> None:
     """Install the signal handler. Must be called on the main thread of an executor."""
     import _isthmus
+    from isthmus_bridge.debugging import stacks
 
     postponement = _Postponement(_isthmus.STOP_SIGNAL)
 
@@ -172,6 +180,6 @@ def install() -> None:
             coroutine.cancel()
         else:
             broken_imports.extend(imports)
-            raise TaskCancelled(reason)
+            raise _with_note(TaskCancelled(reason), stacks.waiting_coroutines(frame))
 
     signal.signal(_isthmus.STOP_SIGNAL, on_signal)

@@ -111,7 +111,7 @@ def test_the_stack_has_the_frames_of_the_task_and_no_values(cluster, options, ch
 @pytest.mark.timing
 @CASES
 def test_a_timeout_says_where_the_task_was(cluster, options, chain):
-    error = cluster.options(timeout=0.8, grace=1, **options).submit(*chain[:2], None).exception(60)
+    error = cluster.options(timeout=2, grace=1.5, **options).submit(*chain[:2], None).exception(60)
     assert isinstance(error, isthmus.TaskTimeout)
     assert shows(str(error.__cause__), chain), error.__cause__
 
@@ -119,7 +119,7 @@ def test_a_timeout_says_where_the_task_was(cluster, options, chain):
 @pytest.mark.timing
 @pytest.mark.parametrize("function", [sleeps, holds_gil])
 def test_so_does_a_deadline(cluster, function):
-    error = cluster.options(deadline=1.5, grace=1).submit(outer, function, None).exception(60)
+    error = cluster.options(deadline=3, grace=1.5).submit(outer, function, None).exception(60)
     assert isinstance(error, isthmus.DeadlineExceeded)
     assert shows(str(error), [outer, function]), error
 
@@ -132,6 +132,12 @@ def test_so_does_the_death_of_an_executor(cluster, number):
     error = cluster.options(idempotent=number != signal.SIGTERM).submit(outer, dies, None).exception(60)
     assert number.name in str(error)
     assert names("".join(traceback.format_exception(error))) == ["outer", "dies"]
+
+
+@pytest.mark.timing
+def test_a_timeout_shows_the_coroutines_of_a_loop_that_the_task_runs(cluster):
+    error = cluster.options(timeout=2).submit(lambda: asyncio.run(awaits())).exception(60)
+    assert names(str(error.__cause__)) == ["awaits"]
 
 
 def test_the_crash_of_a_child_process_is_not_taken_for_that_of_the_executor(cluster):

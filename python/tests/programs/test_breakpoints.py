@@ -175,6 +175,26 @@ def test_a_direct_call_of_an_actor_stops_and_the_actor_keeps_its_state(run, remo
     terminal.shows("last 1060")
 
 
+def test_what_a_debugger_has_changed_is_not_cached(run, tmp_path):
+    terminal = run(f"""
+        def outer(x):
+            # A task with a deadline never runs in the process of the one that waits for it.
+            return isthmus.get_client().options(deadline=600).submit(f, x).result()
+        for function in (f, f, outer, outer):
+            print("value", client.options(cache={str(tmp_path / "cache")!r}).submit(function, 1).result())
+        """)
+    for x in range(10, 14):
+        converse(terminal, f"x = {x}", "c")
+        terminal.until(f"value {2 * x + 1}")
+
+
+def test_the_prompt_appears_although_all_output_is_redirected(run, remote):
+    redirect = "import os; [os.dup2(os.open(os.devnull, os.O_WRONLY), one) for one in (1, 2)]"
+    terminal = run("exit(client.submit(f, 1).result())", connect=f"{redirect}; {remote.connect}")
+    assert "not available in a task" in converse(terminal, "interact", "c")[1]
+    assert terminal.ended() == 3
+
+
 def test_the_prompt_of_python_keeps_its_input(remote):
     with closing(Terminal()) as terminal:
         terminal.types(

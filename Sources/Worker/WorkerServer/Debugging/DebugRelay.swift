@@ -11,7 +11,11 @@ extension WorkerLoop {
         case .stackRequest: selfWatch.stacks.add(message, at: now)
         case .answer, .refused: for process in stopped { process.write(message) }
         // These two concern an attempt that has submitted the stopped task.
-        case .paused: if let process = process(running: message.attempt) { pause(process, for: message) }
+        case .paused:
+            guard let process = process(running: message.attempt) else { return }
+            pause(process, for: message)
+            // Its result may now depend on what the user types, and must not be cached.
+            if process.fields[DebugMessage.service] != nil { process.write(message) }
         case .continued: for process in stopped { resume(process, after: message) }
         case .stack, .dumpRequest, .dumped, .stepping, .prompt, .sourceRequest:
             throw WireError("a scheduler does not send the debug message \(message.kind)")
@@ -35,8 +39,9 @@ extension WorkerLoop {
     func dismissDebuggers() {
         for process in executors.living {
             for message in process.debuggers.values {
-                process.write(message.reply(.refused, "the worker has lost its scheduler"))
                 resume(process, after: message)
+                guard process.fields[DebugMessage.service] != nil else { continue }
+                process.write(message.reply(.refused, "the worker has lost its scheduler"))
             }
         }
     }

@@ -112,9 +112,10 @@ class Runner:
             async with turn_async(call.digest.hex()), self._store.locked_async(call.digest.hex()):
                 result = await to_thread(lambda: self._stored(call) or self._adopted(call))
                 if result is None:
+                    began = time.monotonic()
                     with Watch(self._function, call.arguments) as watch:
                         value = await self._call(args, kwargs)
-                    result = await to_thread(self._kept, call, value, watch)
+                    result = await to_thread(self._kept, call, value, watch, began)
         return result if self._is_whole_task and result.detail else result.value
 
     def _identify(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> _Call:
@@ -200,9 +201,10 @@ class Runner:
         return hit
 
     def _computed(self, call: _Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Detailed:
+        began = time.monotonic()
         with Watch(self._function, call.arguments) as watch:
             value = self._completed(args, kwargs)
-        return self._kept(call, value, watch)
+        return self._kept(call, value, watch, began)
 
     def _completed(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         value = self._call(args, kwargs)
@@ -224,7 +226,9 @@ class Runner:
             )
         return value
 
-    def _kept(self, call: _Call, value: Any, watch: Watch) -> Detailed:
+    def _kept(self, call: _Call, value: Any, watch: Watch, began: float) -> Detailed:
+        if guests.debugged_at >= began:
+            return Detailed("the result was not stored: a debugger may have changed it", value)
         try:
             code = fingerprints.of(call.uses)
             entry = inputs.attached(entries.dump(value, call.classes), watch.inputs())

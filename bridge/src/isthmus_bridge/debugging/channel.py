@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import _isthmus
 from isthmus_bridge.debugging import messages, stacks
+from isthmus_bridge.runtime import guests
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -31,8 +32,10 @@ def receive(data: bytes) -> None:
     kind, attempt, number, text = messages.decode(data)
     if kind == messages.STACK_REQUEST:
         _isthmus.send_debug(messages.encode(messages.STACK, attempt, number, stacks.describe(attempt)))
-    else:
-        _answers.get(number, []).append((kind, text))
+        return
+    if kind != messages.REFUSED:
+        guests.debugged_at = time.monotonic()
+    _answers.get(number, []).append((kind, text))
 
 
 def is_paused() -> bool:

@@ -19,6 +19,9 @@ from isthmus_bridge.runtime import guests, task_end
 if TYPE_CHECKING:
     from types import FrameType
 
+#: Modules outside the bridge that call the code of a task.
+_CALLERS: Final = ("asyncio.events", "isthmus._streams.producer")
+
 _debuggers: Final[dict[tuple[guests.Attempt, int], Debugger]] = {}
 """By attempt and thread, until the attempt ends. A further `breakpoint()` keeps its turn and its settings."""
 
@@ -130,6 +133,10 @@ class Debugger(pdb.Pdb):
             # That may be a tool for coverage, or the debugger of another coroutine.
             sys.settrace(self._outer_tracer)
 
+    def do_interact(self, arg: str) -> None:  # noqa: ARG002 - the signature of pdb
+        """This command is not available in a task. Type Python statements at this prompt instead."""
+        self.error(str(self.do_interact.__doc__))
+
     def set_break(self, *args: Any, **options: Any) -> Any:
         """Note the breakpoint, which ends with the task."""
         problem = super().set_break(*args, **options)
@@ -170,9 +177,7 @@ class Debugger(pdb.Pdb):
 def _task_frames(frame: FrameType | None) -> list[FrameType]:
     """This frame and its callers, up to where the bridge or an event loop has called the task."""
     frames = []
-    while (
-        frame is not None and not is_of_bridge(frame) and frame.f_globals.get("__name__") != "asyncio.events"
-    ):
+    while frame is not None and not is_of_bridge(frame) and frame.f_globals.get("__name__") not in _CALLERS:
         frames.append(frame)
         frame = frame.f_back
     return frames

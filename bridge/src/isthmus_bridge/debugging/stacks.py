@@ -65,6 +65,11 @@ def frames_of(guest: guests.Guest) -> list[FrameType]:
     return main[main.index(coroutine.cr_frame) :] if coroutine.cr_frame in main else _awaited(coroutine)
 
 
+def waiting_coroutines(frame: FrameType | None) -> str:
+    """The stacks of the coroutines of the event loop that this frame runs in, if there is one."""
+    return _formatted(_waiting_coroutines(_callers(frame)))
+
+
 def is_of_bridge(frame: FrameType) -> bool:
     """Such frames do not help the user."""
     return frame.f_code.co_filename.startswith(_BRIDGE)

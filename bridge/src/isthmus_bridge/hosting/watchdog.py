@@ -14,6 +14,7 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge._limits import OUTPUT_BYTES_PER_TASK_MAX
+from isthmus_bridge.debugging import channel
 from isthmus_bridge.hosting.limits import LOOP_BLOCKED_SECONDS, LOOP_LOOK_SECONDS, WARNINGS_KEPT_MAX
 from isthmus_bridge.runtime import guests
 
@@ -61,6 +62,7 @@ class _Watchdog:
                 seen, since = None if when_blocked is None else handle, time.monotonic()
             else:
                 guest = handle._context.get(guests.current)
+                since = time.monotonic() if channel.is_paused() else since
                 if guest is not None and self._warns and time.monotonic() - since >= LOOP_BLOCKED_SECONDS:
                     self._warn(guest, frames)
                 when_blocked(guest)

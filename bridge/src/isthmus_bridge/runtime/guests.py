@@ -97,6 +97,9 @@ host = _Host()
 
 current: ContextVar[Guest | None] = ContextVar("isthmus_guest", default=None)
 
+debugged_at = 0.0
+"""When a user last had a debugger in this process, or in a task that it has submitted; monotonic."""
+
 wakers: list[Callable[[], object]] = []
 """They wake the threads that wait in a client, so that a stopped one gets its exception."""
 

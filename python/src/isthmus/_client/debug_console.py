@@ -107,8 +107,10 @@ class _Console:
             if hasattr(self._shell, "kernel"):
                 print(text, end="", flush=True)
                 return
-            # The program may have replaced `sys.stdout`, as test runners do.
-            with open(1 if os.isatty(1) else 2, "w", errors="backslashreplace", closefd=False) as screen:
+            # The output may be redirected. A terminal's input is open for writing too.
+            with open(
+                next(filter(os.isatty, (1, 2)), 0), "w", errors="backslashreplace", closefd=False
+            ) as screen:
                 screen.write(text)
 
     def _at_terminal(self, text: str) -> _Answer:

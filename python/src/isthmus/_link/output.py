@@ -36,8 +36,7 @@ def is_watched() -> bool:
 
 def can_debug() -> bool:
     """Whether a person could answer a debugger here."""
-    has_terminal = os.isatty(0) and (os.isatty(1) or os.isatty(2))
-    return (has_terminal or hasattr(_shell(), "kernel")) and os.environ.get("PYTHONBREAKPOINT") != "0"
+    return (os.isatty(0) or hasattr(_shell(), "kernel")) and os.environ.get("PYTHONBREAKPOINT") != "0"
 
 
 def _shell() -> Any:
