@@ -35,7 +35,8 @@ WITHOUT_FORM = {
 SIGNALS = """
     ArgumentsError BadLine BadValue CutInQuotes FileNotShared FunctionError LimitError Misfit NotKept
     NotSerializableError OutcomeError RestoreError StaleNumber TaskCancelled TooLargeError UnknownValueError
-    Unwanted Unwatchable WireError Ambiguous TooMuch UnknownCode HostingError PackagesError VersionNeeded"""
+    Unwanted Unwatchable WireError Ambiguous TooMuch UnknownCode HostingError PackagesError VersionNeeded
+    Unanswered"""
 DURATION = re.compile(
     r"(^|_)(timeout|deadline|grace|backoff|delay|lease|ttl|staleness|interval|every|keep)(_|$)|^per$"
 )
