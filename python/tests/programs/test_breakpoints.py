@@ -32,6 +32,8 @@ def f(x):
 @pytest.fixture(scope="module")
 def remote():
     with temporary_cluster() as cluster:
+        # As on a worker that Ray hosts.
+        cluster.environment["PYTHONBREAKPOINT"] = "ray.util.rpdb.set_trace"
         keys, address = cluster.make_keys(), f"tcp://127.0.0.1:{free_port()}"
         cluster.scheduler("--listen", address, "--keys", str(keys))
         cluster.worker("--keys", str(keys / "worker.key"), address=address, slots=2)
@@ -193,6 +195,38 @@ def test_the_prompt_appears_although_all_output_is_redirected(run, remote):
     terminal = run("exit(client.submit(f, 1).result())", connect=f"{redirect}; {remote.connect}")
     assert "not available in a task" in converse(terminal, "interact", "c")[1]
     assert terminal.ended() == 3
+
+
+def test_a_thread_at_the_prompt_goes_on_when_its_task_ends(run, tmp_path):
+    terminal = run(f"""
+        import os, threading
+        def leaves():
+            stopped = threading.Event()
+            def late():
+                breakpoint()
+                stopped.wait()
+                os.mkdir({str(tmp_path / "done")!r})
+            threading.Thread(target=late).start()
+            stopped.wait()
+        client.submit(leaves).result()
+        """)
+    converse(terminal, "stopped.set()")
+    eventually((tmp_path / "done").exists, "the thread goes on")
+    assert terminal.ended() == 0
+
+
+def test_a_stopped_task_goes_on_when_its_scheduler_is_replaced(run, tmp_path):
+    with temporary_cluster() as cluster:
+        cluster.scheduler("--state", str(tmp_path / "state"))
+        cluster.worker()
+        connect = f"client = isthmus.Client({cluster.address!r})"
+        terminal = run('print("value", client.submit(f, 1).result())', connect=connect)
+        converse(terminal, "x = 10")
+        terminal.until(PROMPT)
+        cluster.kill("scheduler")
+        cluster.scheduler("--state", str(tmp_path / "state"))
+        terminal.shows("value 21")
+        assert terminal.ended() == 0
 
 
 def test_the_prompt_of_python_keeps_its_input(remote):

@@ -213,6 +213,7 @@ def test_a_breakpoint_in_a_task_prompts_in_the_running_cell(notebook: Notebook) 
     notebook.run("def f(x):\n    breakpoint()\n    x += 1  # from the cell\n    return x")
     # This front end takes no input, like one that runs a notebook unattended.
     assert notebook.run("client.submit(f, 1).result()").count("passed the breakpoint") == 1
+    assert notebook.run("client.submit(lambda: sum(map(f, range(100)))).result()").count("passed the") <= 2
     front = BlockingKernelClient()
     front.load_connection_info(notebook.client.km.get_connection_info())
     front.start_channels()

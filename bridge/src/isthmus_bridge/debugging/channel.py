@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 #: A thread that is to stop gets its exception only between two waits.
 _POLL_SECONDS: Final = 0.02
+_ENDED: Final = (messages.REFUSED, "its task has ended")
 
 _answers: Final[dict[int, list[tuple[int, str]]]] = {}
 """For each debugger that has paused its task, what it has received."""
@@ -70,13 +71,14 @@ class Console:
 
     def resume(self, *, keeps_turn: bool = False) -> None:
         """The task goes on."""
-        _answers.pop(self._number, None)
+        # A thread that the task has left behind may still be at the prompt.
+        _answers.pop(self._number, []).append(_ENDED)
         kind, text = (messages.STEPPING, "") if keeps_turn else (messages.CONTINUED, self._take_output())
         _isthmus.send_debug(messages.encode(kind, self.attempt, self._number, text))
 
     def ask(self, kind: int, text: str) -> str:
         """Wait for the answer to a message. Raises `Unanswered`."""
-        answers = _answers[self._number]
+        answers = _answers.get(self._number, [_ENDED])
         if not answers:
             _isthmus.send_debug(messages.encode(kind, self.attempt, self._number, text))
         while not answers:

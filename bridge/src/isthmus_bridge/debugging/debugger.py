@@ -60,6 +60,8 @@ class Debugger(pdb.Pdb):
         #: The frames of the task at its last `breakpoint()`.
         self._frames: list[FrameType] = []
         self._outer_tracer: Any = None
+        #: Why the client has refused a prompt. Asking again in each round of a loop would take long.
+        self._refusal = ""
         self._is_stepping = self._has_ended = self._is_at_prompt = False
 
     def enter(self, frame: FrameType, header: str | None, commands: list[str]) -> bool:
@@ -67,6 +69,9 @@ class Debugger(pdb.Pdb):
         if self._is_at_prompt:
             self.message("isthmus: a breakpoint() in a command of the debugger does not stop")
             return True
+        if self._refusal:
+            report_passed(frame, self._refusal)
+            return False
         try:
             self._console.pause(frame)
         except Unanswered as reason:
@@ -118,6 +123,7 @@ class Debugger(pdb.Pdb):
             super().interaction(frame, traceback)
         except Unanswered as reason:
             report_passed(frame, reason)
+            self._refusal = str(reason)
             self._clear_breakpoints()
             self.set_continue()
         finally:

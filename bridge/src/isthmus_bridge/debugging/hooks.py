@@ -40,6 +40,9 @@ def install() -> None:
         if not faulthandler.is_enabled():
             faulthandler.enable(dumps)
         os.register_at_fork(after_in_child=functools.partial(_leave_dumps, dumps, os.fstat(dumps)))
+    # A worker that Ray hosts has inherited this, but Ray's debugger works only in Ray's own processes.
+    if os.environ.get("PYTHONBREAKPOINT", "").startswith("ray.util.rpdb."):
+        del os.environ["PYTHONBREAKPOINT"]
     after_import("pdb", _adapt)
 
 

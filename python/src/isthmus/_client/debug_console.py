@@ -57,6 +57,7 @@ class _Console:
 
     def __init__(self, engine: Engine, inbox: deque[bytes]) -> None:
         self._engine, self._inbox = engine, inbox
+        self._returns = 0
         ipython = sys.modules.get("IPython")
         self._shell: Any = ipython and ipython.get_ipython()
 
@@ -90,9 +91,13 @@ class _Console:
             self._show(f"isthmus: the debugger did not get the command: {error}\n")
 
     def _is_void(self) -> bool:
-        return bool(self._inbox) or self._engine.ledger.has_failed or self._engine.lead.closed.is_set()
+        ledger = self._engine.ledger
+        # A new scheduler knows nothing of the prompt, so it cannot say that the task has gone on.
+        is_lost = ledger.has_failed or ledger.returns != self._returns or self._engine.lead.closed.is_set()
+        return bool(self._inbox) or is_lost
 
     def _prompt(self, text: str) -> _Answer:
+        self._returns = self._engine.ledger.returns
         try:
             with _terminal:
                 return self._in_notebook(text) if hasattr(self._shell, "kernel") else self._at_terminal(text)
