@@ -32,7 +32,11 @@ paths=() targets=() chosen=
 source dev/test-selection.sh
 case ${1:-} in
 --check-part) exit 0 ;;
---build) exec dev/build-products.sh "${build[@]}" "${targets[@]}" ;;
+--build)
+    mkdir -p .build
+    # .ci/run begins a build early.
+    exec flock ".build/$suite.lock" dev/build-products.sh "${build[@]}" "${targets[@]}"
+    ;;
 esac
 [ "$suite" = full ] || export ISTHMUS_BINARY=$PWD/$products/isthmus-local
 [ -z "${LONG:-}" ] && length="not long" || length=long

@@ -63,5 +63,5 @@ def test_the_welcome_of_a_deposed_leader_is_ignored(tmp_path: Path) -> None:
             assert scheduler.frame().epoch == 3
         finally:
             # Nobody answers a request to cancel, and a client with a task would reconnect during later tests.
-            client.cancel_all()
+            client.cancel_all(running=True)
             client.shutdown()
