@@ -111,6 +111,10 @@ def test_clocks_and_versions():
     ]
 
 
+def test_a_remedy_has_the_name_that_the_manual_uses():
+    assert Finding("problem", "ports", "one is closed", "open it.").lines()[-1].strip() == "Remedy: open it."
+
+
 def test_the_text_of_peers_stays_text():
     lines = Finding("note", "workers", "a\x1b[2J\nb", details=["\u202e\x9b" * 9999] * 99).lines()
     assert lines[0].endswith(r"a\x1b[2J\nb")

@@ -26,7 +26,7 @@ class Finding(NamedTuple):
         below = list(self.details[:_DETAILS_MAX])
         if len(self.details) > _DETAILS_MAX:
             below.append(f"and {len(self.details) - _DETAILS_MAX} more, which --json lists")
-        below += [f"Cure: {self.cure}"] * bool(self.cure)
+        below += [f"Remedy: {self.cure}"] * bool(self.cure)
         lines = [f"{self.level:8} {self.topic:10} {self.text}", *(" " * 22 + line for line in below)]
         return list(map(_printable, lines))
 
