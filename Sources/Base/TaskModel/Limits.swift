@@ -156,8 +156,8 @@ package enum Limits {
     /// session that has waited this long for its turn gets it. This is long compared to a task, and short
     /// for a person.
     package static let agingInterval = Interval.seconds(10)
-    /// One of this many placements goes to an aged task. Urgent tasks keep most of the workers, and aged
-    /// tasks take four times as long as without competition.
+    /// An aged task gets one placement after this many others. Urgent tasks keep four fifths of the
+    /// placements, and aged tasks take five times as long as without competition.
     package static let agedPlacementEvery = 4
     /// Requirements per turn that can suspend prefetching. While a task waits for a free slot, nothing is
     /// prefetched on the workers that could run it. Every prefetch checks all of these requirements, so

@@ -7,8 +7,8 @@
 //     until it is as urgent as the most urgent ready tasks. As other tasks of its session may have been put
 //     before it, the time since the session's last turn in the queue counts as well.
 //   - the first task of a session that has not been served in its queue for that interval.
-// One of `Limits.agedPlacementEvery` placements goes to an aged task, in turn. So the first task of a queue
-// waits at most for its intervals, and then for that number of placements per aged queue.
+// After every `Limits.agedPlacementEvery` other placements, one goes to an aged task, in turn. So the first
+// task of a queue waits at most for its intervals, and then for one such round per aged queue.
 //
 // Only the first tasks of queues are examined. The cost per turn depends on the number of levels and queues,
 // not of tasks.
