@@ -198,7 +198,11 @@ class TaskOptions:
         """A copy with some options replaced. An unknown option raises `TypeError`, which names `asked`."""
         for name, value in changes.items():
             if name not in _NAMES and not isinstance(value, ActorRole):
-                raise TypeError(f"{asked}() has no option {name!r}{_instead_of(name)}")
+                message = f"{asked}() has no option {name!r}{_instead_of(name)}"
+                # These two look like `submit`, which passes every keyword to the function.
+                if asked in ("enqueue", "schedule"):
+                    message += f" (to pass it to the function, write kwargs={{{name!r}: ...}})"
+                raise TypeError(message)
         return replace(self, **changes)
 
     def over(self, base: TaskOptions) -> TaskOptions:

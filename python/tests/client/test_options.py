@@ -146,6 +146,16 @@ def test_the_error_for_a_misspelt_option_suggests_a_name(
         shout.options(**options)
 
 
+def test_the_error_for_a_keyword_of_a_background_function_names_kwargs(cluster: Client) -> None:
+    keywords: dict[str, Any] = {"base": 2}
+    advice = r"has no option 'base'.*write kwargs=\{'base': \.\.\.\}"
+    with pytest.raises(TypeError, match=advice):
+        cluster.enqueue(int, "11", **keywords)
+    with pytest.raises(TypeError, match=advice):
+        cluster.schedule("parse", 60, int, "11", **keywords)
+    assert cluster.enqueue(int, "11", kwargs=keywords).result(60) == 3
+
+
 def test_retries_of_a_decorated_function(cluster: Client, tmp_path: Any) -> None:
     trace = tmp_path / "trace"
 
