@@ -67,3 +67,16 @@ def test_a_program_prints_what_its_comments_say(name: str, tmp_path: Path) -> No
     assert done.returncode == 0, done.stderr
     assert expected
     assert done.stdout.splitlines() == expected
+
+
+@pytest.mark.long
+def test_the_launcher_of_the_dask_guide_shows_both_outputs_once(tmp_path: Path) -> None:
+    pytest.importorskip("distributed")
+    report, launcher = blocks(ROOT / "docs/guides/dask.md", "python")[:2]
+    (tmp_path / "analysis").mkdir()
+    (tmp_path / "analysis/report.py").write_text(report + "import warnings\nwarnings.warn('look out')\n")
+    (tmp_path / "launch.py").write_text(launcher)
+    command = [sys.executable, "launch.py"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (0, "285\n"), done.stderr
+    assert done.stderr.count("UserWarning: look out") == 1
