@@ -233,7 +233,7 @@ folder(
 folder(
     "Sources/Operations",
     [
-        ours("Inspection", ["TaskModel"]),
+        ours("Inspection", ["Wire", "TaskModel"]),
         ours("PortGuard", ["TaskModel", nioCore]),
         .target(
             name: "ControlAPI",

@@ -25,7 +25,7 @@ struct Observer {
 
     mutating func event(_ sample: DemandSample) -> ScalingEvent {
         let workers = workers(sample)
-        finished = Dictionary(sample.members.map { ($0.status.session, $0.finished) }) { $1 }
+        finished = Dictionary(sample.members.map { ($0.status.session, $0.status.finished) }) { $1 }
         if unable.count > Limits.refinementsMax { unable = [:] }
         var all = sample.demands.flatMap { demands($0.demand, $0.name, $0.needsEngine) }
         if cachesWantWorker, sample.members.allSatisfy({ $0.status.state == .draining }) {
@@ -48,7 +48,7 @@ struct Observer {
             worker.tasks = status.running + status.queued
             worker.isDraining = status.state == .draining
             // Short tasks come and go between two samples.
-            let hasWorked = member.finished != finished[status.session] ?? 0
+            let hasWorked = status.finished != finished[status.session] ?? 0
             worker.keepsPool = member.needsSuccessor || isOnlyPool && hasWorked || status.session == keeper
             worker.isPinned = member.isPinned
             worker.cpuShare = status.usage?.cpuShare ?? 0

@@ -1,8 +1,8 @@
-internal import ControlAPI
+package import ControlAPI
 internal import Inspection
 internal import MetricStore
 internal import SchedulerCore
-internal import SchedulerServer
+package import SchedulerServer
 internal import SwiftProtobuf
 internal import TaskModel
 internal import Wire
@@ -148,7 +148,7 @@ extension Isthmus_Control_V1_Resource {
 }
 
 extension Isthmus_Control_V1_TaskState {
-    init(_ state: TaskState) {
+    package init(_ state: TaskState) {
         switch state {
         case .waiting: self = .waiting
         case .ready: self = .ready
@@ -159,7 +159,7 @@ extension Isthmus_Control_V1_TaskState {
     }
 
     /// Nil for a state that this version does not know.
-    var value: TaskState? {
+    package var value: TaskState? {
         switch self {
         case .waiting: .waiting
         case .ready: .ready

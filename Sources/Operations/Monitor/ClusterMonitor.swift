@@ -3,6 +3,7 @@
 // rules. Pages and scrapes read what it keeps, so their number does not matter to the loop.
 
 internal import CoreMetrics
+internal import Inspection
 package import Logging
 package import MetricStore
 internal import MonitorState
@@ -38,8 +39,8 @@ package actor ClusterMonitor: Service {
     private(set) var ledger = TaskLedger()
     private(set) var roster = WorkerRoster()
     private(set) var history: MetricHistory
-    private(set) var queues: [QueueRow] = []
-    private(set) var caches: [CacheRow] = []
+    private(set) var queues: [ServiceRow] = []
+    private(set) var caches: [ServiceRow] = []
     private var lostWorkers: [SessionID: (name: String, at: Microseconds)] = [:]
     var alerts: AlertEngine
 
@@ -122,8 +123,8 @@ package actor ClusterMonitor: Service {
     private func followServices() async throws {
         while true {
             do throws(ControlError) {
-                queues = try await control.listing(of: "queues").map(QueueRow.init)
-                caches = try await control.listing(of: "caches").map(CacheRow.init)
+                queues = try await control.listing(of: "queues").map(ServiceRow.init)
+                caches = try await control.listing(of: "caches").map(ServiceRow.init)
             } catch {
                 if error != .busy { (queues, caches) = ([], []) }
             }
@@ -153,8 +154,8 @@ package actor ClusterMonitor: Service {
     private func judge(_ sample: ClusterSample) async {
         let now = clock.now
         ledger.stream.tidy(connected: Set(sample.workers.map(\.session)), now: now)
-        var own = sample.metrics(roster) + ledger.advance(now: MonotonicClock.now) + queues.metrics
-        own += caches.flatMap(\.metrics)
+        var own = sample.metrics(roster) + ledger.advance(now: MonotonicClock.now)
+        own += queues.queueMetrics + caches.cacheMetrics
         own += missingWorkers(sample, now: now)
         if sample.durability != .none { own += state.metrics(storedBytes: sample.stateBytes) }
         if !sample.isLeader {

@@ -59,8 +59,8 @@ extension ClusterSample {
             .gauge("isthmus_scheduler_payload_bytes", status.payloadBytes),
         ]
         guard isLeader else { return own }
-        let away = backends.filter { $0.snapshot.backend != 0 }.map {
-            Metric.flag("isthmus_backend_away", $0.snapshot.awaySince != nil, ["backend": $0.name])
+        let away = backends.compactMap { backend in
+            backend.isAway.map { Metric.flag("isthmus_backend_away", $0, ["backend": backend.name]) }
         }
         return own + taskMetrics + nodeMetrics(names: roster.labels) + away
     }
@@ -99,18 +99,38 @@ extension ClusterSample {
     }
 }
 
-extension [QueueRow] {
+extension ServiceRow {
+    fileprivate var name: String { text("name") ?? "" }
+
+    fileprivate func figure(_ key: String) -> Double { Double(number(key) ?? 0) }
+}
+
+extension [ServiceRow] {
     /// Queues with dead letters come first, so that the limit hides none from the alert.
-    var metrics: [Metric] {
-        (filter { $0.dead > 0 } + filter { $0.dead == 0 }).prefix(Limits.watchedQueuesMax).flatMap { queue in
-            let states = [
-                "ready": queue.ready, "delayed": queue.delayed, "held": queue.held, "dead": queue.dead,
+    var queueMetrics: [Metric] {
+        let ordered = filter { $0.figure("dead") > 0 } + filter { $0.figure("dead") == 0 }
+        return ordered.prefix(Limits.watchedQueuesMax).flatMap { queue in
+            let messages = ["ready", "delayed", "held", "dead"].map {
+                Metric.gauge("isthmus_queue_messages", queue.figure($0), ["queue": queue.name, "state": $0])
+            }
+            return messages + [
+                .gauge("isthmus_queue_bytes", queue.figure("bytes"), ["queue": queue.name]),
+                .gauge("isthmus_queue_consumers", queue.figure("consumers"), ["queue": queue.name]),
             ]
-            return states.map {
-                Metric.gauge("isthmus_queue_messages", $1, ["queue": queue.name, "state": $0])
-            } + [
-                .gauge("isthmus_queue_bytes", queue.sizeBytes, ["queue": queue.name]),
-                .gauge("isthmus_queue_consumers", queue.consumers, ["queue": queue.name]),
+        }
+    }
+
+    var cacheMetrics: [Metric] {
+        flatMap { cache -> [Metric] in
+            let labels = ["cache": cache.name]
+            return [
+                .gauge("isthmus_cache_entries", cache.figure("entries"), labels),
+                .gauge("isthmus_cache_bytes", cache.figure("bytes"), labels),
+                .gauge("isthmus_cache_degraded_shards", cache.figure("degraded_shards"), labels),
+                Metric("isthmus_cache_hits_total", labels, .counter(cache.figure("hits"))),
+                Metric("isthmus_cache_misses_total", labels, .counter(cache.figure("misses"))),
+                Metric("isthmus_cache_evictions_total", labels, .counter(cache.figure("evictions"))),
+                Metric("isthmus_cache_lost_shards_total", labels, .counter(cache.figure("lost_shards"))),
             ]
         }
     }

@@ -3,7 +3,6 @@
 internal import Inspection
 internal import MetricStore
 package import MonitorState
-internal import SchedulerCore
 internal import SchedulerServer
 internal import TaskModel
 internal import Wire
@@ -40,53 +39,24 @@ package struct OverviewReport: Codable, Sendable {
     }
 }
 
-struct BackendRow: Encodable, Sendable {
-    let name, state: String
-    let workers, slots, running: Int
-    let tasks, failures: UInt64
-    let overheadUs: UInt32
-
-    init(name: String, snapshot: BackendSnapshot) {
-        self.name = name
-        state =
-            switch snapshot.state {
-            case _ where snapshot.workers == 0: "away"
-            case .closed: "ready"
-            case .halfOpen: "recovering"
-            case .open: "paused"
-            }
-        (workers, slots, running) = (snapshot.workers, snapshot.slots, snapshot.running)
-        (tasks, failures, overheadUs) = (snapshot.ended, snapshot.failures, snapshot.overheadMicroseconds)
+extension BackendStatus {
+    var row: JSONObject {
+        [
+            "name": name, "state": state, "workers": workers, "slots": slots, "running": running,
+            "tasks": tasks, "failures": failures, "overhead_us": overheadUs,
+        ]
     }
 }
 
-struct StoreRow: Encodable, Sendable {
-    let node, name, trouble: String
-    let memoryBytes, memoryMaxBytes, spilledBytes, spillMaxBytes: Int
-    let objects, waiting, transfers, receivedBytes, sentBytes: Int
-
-    init(_ store: StoreStatus) {
-        let report = store.report
-        (node, name, trouble) = (store.session.description, store.name, report.trouble)
-        (memoryBytes, memoryMaxBytes) = (report.memoryBytes, report.memoryMax)
-        (spilledBytes, spillMaxBytes) = (report.spilledBytes, report.spillMax)
-        (objects, waiting, transfers) = (report.objects, report.waiting, report.transfers)
-        (receivedBytes, sentBytes) = (report.receivedBytes, report.sentBytes)
-    }
-}
-
-struct QueueRow: Encodable, Sendable {
-    let name: String
-    let servedBy, trouble: String?
-    let ready, delayed, held, dead, sizeBytes, consumers: Int64
-
-    init(_ row: NeutralValue) {
-        func number(_ key: String) -> Int64 { if case .int(let number)? = row[key] { number } else { 0 } }
-        (name, servedBy, trouble) = (
-            row["name"]?.string ?? "", row["served_by"]?.string, row["trouble"]?.string
-        )
-        (ready, delayed, held, dead) = (number("ready"), number("delayed"), number("held"), number("dead"))
-        (sizeBytes, consumers) = (number("bytes"), number("consumers"))
+extension StoreStatus {
+    var row: JSONObject {
+        [
+            "node": session.description, "name": name, "trouble": report.trouble,
+            "memory_bytes": report.memoryBytes, "memory_max_bytes": report.memoryMax,
+            "spilled_bytes": report.spilledBytes, "spill_max_bytes": report.spillMax,
+            "objects": report.objects, "waiting": report.waiting, "transfers": report.transfers,
+            "received_bytes": report.receivedBytes, "sent_bytes": report.sentBytes,
+        ]
     }
 }
 

@@ -15,10 +15,17 @@ extension ClusterMonitor {
                 OverviewReport(sample, monitor.ledger, monitor.alerts, now: monitor.clock.now)
             },
             view("workers") { monitor, sample, _ in WorkersReport(sample, monitor.roster) },
-            view("backends") { _, sample, _ in ["backends": sample.backends.map(BackendRow.init)] },
-            view("stores") { _, sample, _ in ["stores": sample.status.stores.map(StoreRow.init)] },
-            view("queues") { monitor, _, _ in ["queues": monitor.queues] },
-            view("caches") { monitor, _, _ in ["caches": monitor.caches] },
+            view("backends") { _, sample, _ in ["backends": sample.backends.map(\.row)] },
+            view("stores") { _, sample, _ in ["stores": sample.status.stores.map(\.row)] },
+            view("queues") { monitor, _, _ in
+                let rows = monitor.queues.map {
+                    $0.omitting("waiting_puts", "max_deliveries", "max_messages", "max_bytes")
+                }
+                return ["queues": rows]
+            },
+            view("caches") { monitor, _, _ in
+                ["caches": monitor.caches.map { $0.omitting("max_staleness_us", "workers") }]
+            },
             view("functions") { monitor, _, _ in FunctionsReport(monitor.ledger) },
             view("metrics", "search", "limit") { try MetricsReport($0.registry.metrics(), $2) },
             view("history", "metrics", "seconds", "without") { try $0.history($2) },

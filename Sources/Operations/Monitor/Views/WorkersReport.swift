@@ -1,16 +1,10 @@
 package import MonitorState
 internal import SchedulerCore
-internal import SchedulerServer
+package import SchedulerServer
 internal import TaskModel
 package import Wire
 
 package struct WorkersReport: Codable, Sendable {
-    package struct Resource: Codable, Sendable {
-        package let name: String
-        /// Memory in bytes, everything else in thousandths.
-        package let offered, taken: UInt64
-    }
-
     package struct Worker: Codable, Sendable {
         /// `name` is unique, as in the labels of metrics.
         package let id, name, host, state, labels: String
@@ -18,7 +12,7 @@ package struct WorkersReport: Codable, Sendable {
         package let slots, busySlots, running, queued: Int
         package let residentBytes: UInt64
         package let connectedUs: Microseconds
-        package let resources: [Resource]
+        package let resources: [ResourceUse]
         package let usage: NodeUsage?
         /// Why it gets no new tasks for now.
         package let paused: [String]
@@ -29,7 +23,7 @@ package struct WorkersReport: Codable, Sendable {
             (slots, busySlots, running, queued) = (node.slots, node.busySlots, node.running, node.queued)
             (residentBytes, connectedUs) = (node.residentBytes, node.connectedFor.microseconds)
             (usage, paused) = (node.usage, node.pauses.texts)
-            resources = node.resources.map { Resource(name: $0.name, offered: $0.offered, taken: $0.taken) }
+            resources = node.resources
         }
     }
 

@@ -2,6 +2,7 @@ internal import ControlAPI
 internal import ControlServer
 internal import FoundationEssentials
 internal import GRPCCore
+internal import Inspection
 internal import SwiftProtobuf
 internal import Wire
 

@@ -1,11 +1,12 @@
 internal import ControlAPI
 internal import ControlServer
 internal import FoundationEssentials
+internal import Inspection
 internal import Isthmus
 internal import Wire
 
 /// A message that `isthmus queues NAME --peek` shows. A pickle is never opened, because that runs code.
-struct MessageReport: Encodable {
+struct MessageReport {
     /// The number of characters of a value in the table.
     private static let valueWidth = 100
 
@@ -40,24 +41,11 @@ struct MessageReport: Encodable {
         return text.dropFirst(Self.valueWidth).isEmpty ? start : start + "…"
     }
 
-    private enum Key: String, CodingKey {
-        case id, deliveries, priority, reason, value, error
-        case timeUs = "time_us"
-        case sizeBytes = "size_bytes"
-        case pickledBytes = "pickled_bytes"
-    }
-
-    /// Writes null for missing values, so that all fields are always present.
-    func encode(to encoder: any Encoder) throws {
-        var fields = encoder.container(keyedBy: Key.self)
-        try fields.encode(header.id, forKey: .id)
-        try fields.encode(header.time, forKey: .timeUs)
-        try fields.encode(header.deliveries, forKey: .deliveries)
-        try fields.encode(header.priority, forKey: .priority)
-        try fields.encode(header.reason, forKey: .reason)
-        try fields.encode(value, forKey: .value)
-        try fields.encode(sizeBytes, forKey: .sizeBytes)
-        try fields.encode(pickledBytes, forKey: .pickledBytes)
-        try fields.encode(error, forKey: .error)
+    var json: JSONObject {
+        [
+            "id": header.id, "time_us": header.time, "deliveries": header.deliveries,
+            "priority": header.priority, "reason": header.reason, "value": value, "size_bytes": sizeBytes,
+            "pickled_bytes": pickledBytes, "error": error,
+        ]
     }
 }

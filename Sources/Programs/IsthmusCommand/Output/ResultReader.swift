@@ -2,11 +2,12 @@
 // whose originals have ended end at once, and the others are listed as unfinished. Pickled values go through
 // Python tasks, which have a deadline because the batch itself may occupy all slots.
 
+internal import Inspection
 internal import Isthmus
 internal import TaskModel
 
-/// One task of a batch. The names are those of `--json`.
-struct ResultReport: Encodable {
+/// One task of a batch.
+struct ResultReport {
     let task: String
     var status = "unfinished"
     var value: DynamicValue?
@@ -22,20 +23,11 @@ struct ResultReport: Encodable {
         return pickledBytes.map { "(a pickle of \(Pretty.bytes(UInt64($0))))" } ?? note
     }
 
-    private enum Key: String, CodingKey {
-        case task, status, value, repr, error
-        case pickledBytes = "pickled_bytes"
-    }
-
-    /// Writes null for missing values, so that all fields are always present.
-    func encode(to encoder: any Encoder) throws {
-        var fields = encoder.container(keyedBy: Key.self)
-        try fields.encode(task, forKey: .task)
-        try fields.encode(status, forKey: .status)
-        try fields.encode(value, forKey: .value)
-        try fields.encode(repr, forKey: .repr)
-        try fields.encode(pickledBytes, forKey: .pickledBytes)
-        try fields.encode(error, forKey: .error)
+    var json: JSONObject {
+        [
+            "task": task, "status": status, "value": value, "repr": repr, "pickled_bytes": pickledBytes,
+            "error": error,
+        ]
     }
 }
 

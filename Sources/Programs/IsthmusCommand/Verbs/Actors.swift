@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Inspection
 internal import LocalCluster
 
 /// `isthmus actors`
@@ -20,19 +21,19 @@ struct Actors: AsyncParsableCommand {
     func run() async throws { try await watch.repeating(list) }
 
     private func list() async throws {
-        let actors = ActorRow.all(in: try await cluster.ask("actors", "list", "").result)
-            .filter { name == nil || $0.name == name || $0.id == name }
-        if json { return try JSONOutput.show(["actors": actors]) }
+        let actors = try await cluster.list("actors", nil).map(ActorRow.init)
+            .filter { name == nil || $0.name == name || $0.row.text("id") == name }
+        if json { return try JSONOutput.show(["actors": actors.map(\.json)]) }
         var table = Table([
             .text("ACTOR"), .text("NAME"), .text("TYPE"), .text("LANGUAGE"), .text("STATE"), .text("WORKER"),
             .number("RUNNING"), .number("WAITING"), .number("ENDED"), .text("RESTARTS"),
         ])
         for actor in actors {
+            let (row, restarts) = (actor.row, actor.row.number("restarts") ?? 0)
             table.add([
-                actor.id, Pretty.escaped(actor.name ?? ""), Pretty.escaped(actor.type), actor.language,
-                actor.state, actor.worker ?? "", "\(actor.runningCalls)", "\(actor.waitingCalls)",
-                "\(actor.endedCalls)",
-                "\(actor.restarts)" + (actor.restartsLeft.map { " of \(actor.restarts + $0)" } ?? ""),
+                row["id"], row["name"], row["type"], actor.language, row["state"], row.text("worker") ?? "",
+                row["running_calls"], row["waiting_calls"], row["calls"],
+                "\(restarts)" + (actor.restartsLeft.map { " of \(restarts + $0)" } ?? ""),
             ])
         }
         try Table.show([table], or: "there is no actor\(name == nil ? "" : " of this name")")

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import ControlAPI
+internal import Inspection
 internal import LocalCluster
 internal import SwiftProtobuf
 
@@ -18,15 +19,9 @@ struct Cancel: AsyncParsableCommand {
                 .with { $0.task = task }, metadata: $0.metadata, options: $0.options
             ).cancelled
         }
-        if json { return try JSONOutput.show(CancelReport(task: task, cancelled: cancelled)) }
+        if json { return try JSONOutput.show(["task": task, "cancelled": cancelled] as JSONObject) }
         try Screen.show(
             cancelled
                 ? "task \(task) is being cancelled\n" : "task \(task) had ended before; nothing changed\n")
     }
-}
-
-/// The output of `--json`.
-struct CancelReport: Encodable {
-    let task: String
-    let cancelled: Bool
 }

@@ -20,12 +20,7 @@ struct Drain: AsyncParsableCommand {
                 .with { $0.node = node }, metadata: $0.metadata, options: $0.options
             ).id
         }
-        if json { return try JSONOutput.show(DrainReport(id: id)) }
+        if json { return try JSONOutput.show(["id": id]) }
         try Screen.show("worker \(id) finishes what it runs within its --drain-timeout, then leaves\n")
     }
-}
-
-/// The output of `--json`.
-struct DrainReport: Encodable {
-    let id: String
 }

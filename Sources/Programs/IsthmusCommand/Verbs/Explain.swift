@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import ControlAPI
+internal import Inspection
 internal import LocalCluster
 internal import SwiftProtobuf
 
@@ -18,28 +19,11 @@ struct Explain: AsyncParsableCommand {
             try await $0.calls.explainTask(
                 .with { $0.task = task }, metadata: $0.metadata, options: $0.options)
         }
-        if json { return try JSONOutput.show(ExplanationReport(explanation)) }
+        if json { return try JSONOutput.show(explanation.json) }
         let summary = explanation.task
         let name = summary.name.isEmpty ? "" : " (\(summary.name))"
         var lines = ["Task \(summary.task)\(name) \(explanation.summary)"]
         lines += explanation.details.map { "  \($0)" }
         try Screen.show(lines.map { Pretty.harmless($0) + "\n" }.joined())
-    }
-}
-
-/// The output of `--json`.
-struct ExplanationReport: Encodable {
-    let task: TaskReport
-    let summary: String
-    let details: [String]
-    let dependencies: [String]
-    let parent: String
-
-    init(_ explanation: Isthmus_Control_V1_ExplainTaskResponse) {
-        task = TaskReport(explanation.task)
-        summary = explanation.summary
-        details = explanation.details
-        dependencies = explanation.dependencies
-        parent = explanation.parent
     }
 }

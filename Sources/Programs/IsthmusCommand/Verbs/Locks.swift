@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import Inspection
 internal import LocalCluster
 
 /// `isthmus locks`

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import ControlAPI
 internal import ControlServer
+internal import Inspection
 internal import LocalCluster
 internal import Wire
 
@@ -22,8 +23,9 @@ struct Nodes: AsyncParsableCommand {
         let workers = all.filter { $0.kind == .worker }
         let clients = all.filter { $0.kind == .client }
         if json {
-            return try JSONOutput.show(
-                NodesReport(nodes: workers.map(WorkerReport.init), clients: clients.map(ClientReport.init)))
+            return try JSONOutput.show([
+                "nodes": workers.map(\.workerJSON), "clients": clients.map(\.clientJSON),
+            ])
         }
         if executors, !workers.isEmpty { return try show(executorsOf: workers) }
         try show(workers: workers)
@@ -97,90 +99,6 @@ struct Nodes: AsyncParsableCommand {
     private func state(_ node: Isthmus_Control_V1_Node) -> String {
         if node.state != .silent { return Pretty.state(node.state.text, paused: node.paused) }
         return "silent for \(Pretty.duration(microseconds: node.silentUs))"
-    }
-}
-
-/// The output of `--json`.
-struct NodesReport: Encodable {
-    let nodes: [WorkerReport]
-    let clients: [ClientReport]
-}
-
-/// A worker in the output of `--json`.
-struct WorkerReport: Encodable {
-    let id: String
-    let state: String
-    let name: String
-    let host: String
-    let pid: UInt64
-    let python: String
-    let pythonExecutable: String
-    let cloudpickle: String
-    let swiftFunctions: [String]
-    let labels: String
-    let slots: UInt32
-    let running: UInt32
-    let queued: UInt32
-    let residentBytes: UInt64
-    let memoryLimitBytes: UInt64
-    let connectedUs: UInt64
-    let silentUs: UInt64
-    let resources: [ResourceReport]
-    let gpus: [GpuReport]
-    let store: Nullable<StoreListing>
-    let usage: Nullable<NodeUsage>
-    let paused: [String]
-
-    init(_ node: Isthmus_Control_V1_Node) {
-        resources = node.resources.map(ResourceReport.init)
-        gpus = node.gpus.map { GpuReport(name: $0.name, taken: $0.taken) }
-        store = Nullable(value: node.hasStore ? StoreListing(node.store) : nil)
-        usage = Nullable(value: node.reportedUsage)
-        paused = node.paused
-        id = node.id
-        state = node.state.text
-        name = node.name
-        host = node.host
-        pid = node.pid
-        python = node.python
-        pythonExecutable = node.pythonExecutable
-        cloudpickle = node.cloudpickle
-        swiftFunctions = node.swiftFunctions
-        labels = node.labels
-        slots = node.slots
-        running = node.running
-        queued = node.queued
-        residentBytes = node.residentBytes
-        memoryLimitBytes = node.memoryLimitBytes
-        connectedUs = node.connectedUs
-        silentUs = node.silentUs
-    }
-}
-
-/// A client in the output of `--json`.
-struct ClientReport: Encodable {
-    let id: String
-    let state: String
-    let name: String
-    let host: String
-    let pid: UInt64
-    let python: String
-    let cloudpickle: String
-    let unfinished: UInt32
-    let connectedUs: UInt64
-    let silentUs: UInt64
-
-    init(_ node: Isthmus_Control_V1_Node) {
-        id = node.id
-        state = node.state.text
-        name = node.name
-        host = node.host
-        pid = node.pid
-        python = node.python
-        cloudpickle = node.cloudpickle
-        unfinished = node.tasks
-        connectedUs = node.connectedUs
-        silentUs = node.silentUs
     }
 }
 

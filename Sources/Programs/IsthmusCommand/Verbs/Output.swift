@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import ControlAPI
+internal import Inspection
 internal import LocalCluster
 internal import Posix
 internal import SwiftProtobuf
@@ -43,12 +44,11 @@ struct Output: AsyncParsableCommand {
             part.stream.name.map { (name: $0, content: Array(part.content)) }
         }.filter { part in stream.isEmpty || stream.contains(part.name) }
         if json {
-            return try JSONOutput.show(
-                OutputReport(
-                    task: task, state: output.state.text,
-                    parts: parts.map {
-                        .init(stream: $0.name.rawValue, text: String(decoding: $0.content, as: UTF8.self))
-                    }))
+            let texts = parts.map {
+                ["stream": $0.name.rawValue, "text": String(decoding: $0.content, as: UTF8.self)]
+            }
+            let report: JSONObject = ["task": task, "state": output.state.text, "parts": texts]
+            return try JSONOutput.show(report)
         }
         for part in parts {
             try Screen.show(part.content, on: part.name == .stdout ? .output : .error)
@@ -61,18 +61,6 @@ struct Output: AsyncParsableCommand {
             StandardStream.error.write("no output of task \(task): \(reason)\n")
         }
     }
-}
-
-/// The output of `--json`. Bytes that are not valid UTF-8 are replaced.
-struct OutputReport: Encodable {
-    struct Part: Encodable {
-        let stream: String
-        let text: String
-    }
-
-    let task: String
-    let state: String
-    let parts: [Part]
 }
 
 extension Isthmus_Control_V1_OutputPart.Stream {

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import ControlAPI
 internal import ControlServer
+internal import Inspection
 internal import LocalCluster
 internal import Wire
 
@@ -87,7 +88,7 @@ struct Queues: AsyncParsableCommand {
         let reply = try await cluster.ask(
             "queues", "peek", name, arguments: .named(["count": peek.map { NeutralValue($0) }]))
         let messages = zip(try DeliveryHeader.all(in: reply.result), reply.values).map(MessageReport.init)
-        if json { return try JSONOutput.show(["messages": messages], keepsKeys: true) }
+        if json { return try JSONOutput.show(["messages": messages.map(\.json)], keepsKeys: true) }
         let hasReasons = messages.contains { $0.header.reason != nil }
         var table = Table(
             [.number("ID"), .text("PUT"), .number("PRIORITY"), .text("VALUE")]

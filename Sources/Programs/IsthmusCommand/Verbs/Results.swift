@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import FoundationEssentials
+internal import Inspection
 internal import Isthmus
 internal import LocalCluster
 internal import Wire
@@ -51,7 +52,7 @@ struct Results: AsyncParsableCommand {
     }
 
     private func show(_ batches: [Batch]) throws {
-        if json { return try JSONOutput.show(["batches": batches.map(BatchReport.init)]) }
+        if json { return try JSONOutput.show(["batches": batches.map(\.json)]) }
         if batches.isEmpty { return try Screen.show("the scheduler keeps no batch\n") }
         var table = Table([
             .text("BATCH"), .text("USER"), .text("HOST"), .number("AGE"), .text("CLIENT"),
@@ -69,14 +70,17 @@ struct Results: AsyncParsableCommand {
     }
 
     private func show(forgotten batch: Batch) throws {
-        if json { return try JSONOutput.show(["forgotten": BatchReport(batch)]) }
+        if json { return try JSONOutput.show(["forgotten": batch.json]) }
         try Screen.show(
             "forgot \(Pretty.harmless(batch.name)): \(Pretty.count(batch.unfinished, "unfinished task")), "
                 + "\(Pretty.count(batch.finished, "result"))\n")
     }
 
     private func show(_ results: [ResultReport], of name: String) throws {
-        if json { return try JSONOutput.show(ResultsReport(name: name, tasks: results), keepsKeys: true) }
+        if json {
+            let report: JSONObject = ["name": name, "tasks": results.map(\.json)]
+            return try JSONOutput.show(report, keepsKeys: true)
+        }
         var table = Table([.text("TASK"), .text("STATUS"), .text("RESULT")])
         for result in results {
             let line = result.summary.split(separator: "\n").joined(separator: " ")
@@ -87,34 +91,13 @@ struct Results: AsyncParsableCommand {
     }
 }
 
-/// A batch in the output of `--json`.
-private struct BatchReport: Encodable {
-    let name: String
-    let user: String
-    let host: String
-    let openedUs: Int64
-    let sessions: Int
-    let connected: Bool
-    let unfinished: Int
-    let finished: Int
-    let unfetched: Int
-    let resultBytes: Int
-
-    init(_ batch: Batch) {
-        name = batch.name
-        user = batch.user
-        host = batch.host
-        openedUs = Int64((batch.opened.timeIntervalSince1970 * 1e6).rounded())
-        sessions = batch.sessions
-        connected = batch.isConnected
-        unfinished = batch.unfinished
-        finished = batch.finished
-        unfetched = batch.unfetched
-        resultBytes = batch.bytes
+extension Batch {
+    fileprivate var json: JSONObject {
+        let openedUs = Int64((opened.timeIntervalSince1970 * 1e6).rounded())
+        return [
+            "name": name, "user": user, "host": host, "opened_us": openedUs, "sessions": sessions,
+            "connected": isConnected, "unfinished": unfinished, "finished": finished, "unfetched": unfetched,
+            "result_bytes": bytes,
+        ]
     }
-}
-
-private struct ResultsReport: Encodable {
-    let name: String
-    let tasks: [ResultReport]
 }

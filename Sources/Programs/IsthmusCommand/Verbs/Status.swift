@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import ControlAPI
+internal import Inspection
 internal import LocalCluster
 
 /// `isthmus status`
@@ -17,7 +18,7 @@ struct Status: AsyncParsableCommand {
         let status = try await cluster.withCluster {
             try await $0.calls.status(.init(), metadata: $0.metadata, options: $0.options)
         }
-        if json { return try JSONOutput.show(StatusReport(status)) }
+        if json { return try JSONOutput.show(status.json) }
         try Screen.show(text(status))
     }
 
@@ -59,7 +60,7 @@ struct Status: AsyncParsableCommand {
             lines.insert(("state", "nothing can be recorded for now: \(status.stateTrouble)"), at: 2)
         }
         lines += Pretty.storeLines(status)
-        if metrics { lines += status.metrics.map { (MetricReport($0).title, MetricReport.number($0.value)) } }
+        if metrics { lines += status.metrics.map { ($0.title, $0.number) } }
         lines = lines.map { (Pretty.escaped($0), Pretty.escaped($1)) }
         let width = lines.map(\.0.count).max() ?? 0
         return lines.map { name, value in
@@ -68,82 +69,8 @@ struct Status: AsyncParsableCommand {
     }
 }
 
-/// The output of `--json`.
-struct StatusReport: Encodable {
-    struct Counts: Encodable {
-        let waiting, ready, assigned, running, unfinished, kept: UInt64
-    }
-    struct Totals: Encodable {
-        let submitted, duplicates, values, exceptions, cancelled, lost, timedOut, refused: UInt64
-    }
-
-    let name: String
-    let version: String
-    let epoch: UInt64
-    let uptimeUs: UInt64
-    let pid: UInt32
-    let addresses: [String]
-    let residentBytes: UInt64
-    let payloadBytes: UInt64
-    let stopping: Bool
-    let stateTrouble: String
-    let clients: UInt32
-    let workers: UInt32
-    let slots: UInt32
-    let resources: [ResourceReport]
-    let tasks: Counts
-    let totals: Totals
-    let stores: [StoreListing]
-    let valuesLost: UInt64
-    let valuesRecomputed: UInt64
-    let metrics: [MetricReport]
-
-    init(_ status: Isthmus_Control_V1_StatusResponse) {
-        name = status.name
-        version = status.version
-        epoch = status.epoch
-        uptimeUs = status.uptimeUs
-        pid = status.pid
-        addresses = status.addresses
-        residentBytes = status.residentBytes
-        payloadBytes = status.payloadBytes
-        stopping = status.stopping
-        stateTrouble = status.stateTrouble
-        clients = status.clients
-        workers = status.workers
-        slots = status.slots
-        resources = status.resources.map(ResourceReport.init)
-        tasks = Counts(
-            waiting: status.tasks.waiting, ready: status.tasks.ready, assigned: status.tasks.assigned,
-            running: status.tasks.running,
-            unfinished: status.tasks.waiting + status.tasks.ready + status.tasks.assigned
-                + status.tasks.running,
-            kept: status.tasks.kept)
-        totals = Totals(
-            submitted: status.totals.submitted, duplicates: status.totals.duplicates,
-            values: status.totals.values, exceptions: status.totals.exceptions,
-            cancelled: status.totals.cancelled, lost: status.totals.lost,
-            timedOut: status.totals.timedOut, refused: status.totals.refused)
-        stores = status.stores.map(StoreListing.init)
-        valuesLost = status.valuesLost
-        valuesRecomputed = status.valuesRecomputed
-        metrics = status.metrics.map(MetricReport.init)
-    }
-}
-
-/// A metric in the output of `--json`.
-struct MetricReport: Encodable {
-    let name: String
-    let labels: [String: String]
-    let value: Double
-
-    init(_ metric: Isthmus_Control_V1_Metric) {
-        name = metric.name
-        labels = metric.labels
-        value = metric.value
-    }
-
-    var title: String {
+extension Isthmus_Control_V1_Metric {
+    fileprivate var title: String {
         if labels.isEmpty { return name }
         return name + "{"
             + labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
@@ -151,7 +78,5 @@ struct MetricReport: Encodable {
     }
 
     /// Formats whole numbers without ".0".
-    static func number(_ value: Double) -> String {
-        Int64(exactly: value).map(String.init) ?? String(value)
-    }
+    fileprivate var number: String { Int64(exactly: value).map(String.init) ?? String(value) }
 }

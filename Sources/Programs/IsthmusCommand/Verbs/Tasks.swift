@@ -1,27 +1,16 @@
 internal import ArgumentParser
 internal import ControlAPI
+internal import ControlServer
+internal import Inspection
 internal import LocalCluster
 internal import Posix
+internal import SchedulerServer
 
 /// `isthmus tasks`
 struct Tasks: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "List tasks, unfinished ones first.",
         discussion: "Ended tasks are known until 10,000 others have ended after them.")
-
-    enum State: String, ExpressibleByArgument, CaseIterable {
-        case waiting, ready, assigned, running, ended
-
-        var message: Isthmus_Control_V1_TaskState {
-            switch self {
-            case .waiting: .waiting
-            case .ready: .ready
-            case .assigned: .assigned
-            case .running: .running
-            case .ended: .ended
-            }
-        }
-    }
 
     enum Order: String, ExpressibleByArgument, CaseIterable {
         case ran, age, attempt, name
@@ -40,7 +29,7 @@ struct Tasks: AsyncParsableCommand {
     @OptionGroup var cluster: ControlOptions
     @Flag(help: "Print JSON.") var json = false
     @OptionGroup var watch: WatchOptions
-    @Option(help: "Only tasks in this state; may be repeated.") var state: [State] = []
+    @Option(help: "Only tasks in this state; may be repeated.") var state: [TaskState] = []
     @Option(help: "Only tasks of this client (an id from `isthmus nodes`).") var client: String?
     @Option(help: "Only tasks whose latest attempt is on this worker (an id).") var worker: String?
     @Flag(help: "Only tasks of the batches and clients of this user on this machine.") var mine = false
@@ -67,7 +56,7 @@ struct Tasks: AsyncParsableCommand {
 
     private func list() async throws {
         var request = Isthmus_Control_V1_ListTasksRequest()
-        request.filter.states = state.map(\.message)
+        request.filter.states = state.map { .init($0) }
         request.filter.worker = worker ?? ""
         let (limit, sort) = (limit, sort)
         let clients = mine ? try await OwnSessions.ids(cluster, connection) : [client ?? ""]
@@ -85,7 +74,7 @@ struct Tasks: AsyncParsableCommand {
             if let sort { ordered.sort(by: sort.precedes) }
             return (Array(ordered.prefix(limit)), more || all.count > limit)
         }
-        if json { return try JSONOutput.show(TasksReport(tasks: tasks.map(TaskReport.init), more: more)) }
+        if json { return try JSONOutput.show(["tasks": tasks.map(\.json), "more": more] as JSONObject) }
         try show(tasks)
         if more {
             StandardStream.error.write("There are more than \(limit) tasks; see them with --limit.\n")
@@ -130,8 +119,4 @@ struct Tasks: AsyncParsableCommand {
     }
 }
 
-/// The output of `--json`. `more` is true if there are further tasks beyond the limit.
-struct TasksReport: Encodable {
-    let tasks: [TaskReport]
-    let more: Bool
-}
+extension TaskState: ExpressibleByArgument {}

@@ -1,6 +1,6 @@
 // The monitor's requests to the loop.
 
-package import SchedulerCore
+import SchedulerCore
 import StateStore
 package import TaskModel
 package import Wire
@@ -13,7 +13,7 @@ package struct ClusterSample: Sendable {
     /// Nil if the store does not count it.
     package let stateBytes: Int?
     package let workers: [NodeStatus]
-    package let backends: [(name: String, snapshot: BackendSnapshot)]
+    package let backends: [BackendStatus]
 }
 
 /// A change of an alert, for the event stream.

@@ -10,7 +10,6 @@ package struct DemandSample: Sendable {
     package struct Member: Sendable {
         package let status: NodeStatus
         package let pool: Int
-        package let finished: UInt64
         /// Whether it has large values that might not fit into the scheduler's own store.
         package let needsSuccessor: Bool
         /// Whether it has an actor that cannot start again elsewhere.
@@ -49,7 +48,7 @@ extension SchedulerControl {
                 members[status.session] = pool
                 sample.members.append(
                     DemandSample.Member(
-                        status: status, pool: pool, finished: desk.core.snapshot(of: handle)?.finished ?? 0,
+                        status: status, pool: pool,
                         needsSuccessor: status.store.map { !own.couldTake($0.report) } ?? false,
                         isPinned: desk.core.hasImmovableActor(handle)))
             }

@@ -8,9 +8,7 @@ package struct SchedulerControl: Sendable {
     let mailbox: Mailbox<ControlRequest>
 
     /// The state of the cluster in numbers.
-    package func status() async throws(ControlError) -> ClusterStatus {
-        try await askAnyRole { desk in .success(desk.inspector.clusterStatus()) }
-    }
+    package func status() async throws(ControlError) -> ClusterStatus { try await sample().status }
 
     /// Workers first, then clients, each in the order of their rows.
     package func nodes() async throws(ControlError) -> [NodeStatus] {

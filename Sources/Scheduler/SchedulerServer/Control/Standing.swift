@@ -16,7 +16,7 @@ extension SchedulerControl {
             for worker in processTokens.isEmpty ? [] : desk.peers.allWorkers() {
                 guard let token = worker.processToken, processTokens.contains(token) else { continue }
                 // A worker that has rejoined has two sessions for a while.
-                let isSilent = desk.now - worker.lastHeard > Limits.heartbeatInterval * 2
+                let isSilent = desk.inspector.liveness(worker.lastHeard) == .silent
                 standing.isSilent[token] = isSilent && standing.isSilent[token] != false
             }
             return .success(standing)

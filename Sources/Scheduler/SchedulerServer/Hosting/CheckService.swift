@@ -14,9 +14,7 @@ extension Limits {
 
 final class CheckService: UnstoredService {
     let name = "checks"
-    /// `ServiceHosting` sets these two directly before a call.
-    var workers: [WorkerPeer] = []
-    var chunkAddress: String?
+    private let inspector: Inspector
 
     private var open: [Int64: (call: Call, worker: SessionID, until: Microseconds)] = [:]
     /// It follows the clock, so that a late answer to an earlier scheduler fits no question.
@@ -24,8 +22,9 @@ final class CheckService: UnstoredService {
 
     var wakeUp: Microseconds { open.values.reduce(.max) { min($0, $1.until) } }
 
+    init(inspector: Inspector) { self.inspector = inspector }
+
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        defer { workers = [] }
         switch call.verb {
         case "list":
             _ = try call.arguments()
@@ -36,18 +35,18 @@ final class CheckService: UnstoredService {
     }
 
     private func listing(_ host: ServiceHost) -> NeutralValue {
-        let rows = workers.map(\.about).map { about in
+        let rows = inspector.workerNodes().map { node in
             NeutralValue(pairs: [
-                "session": .string("\(about.session)"), "name": .string(about.name),
-                "host": .string(about.host), "backend": .string(about.backend),
-                "python": .string(about.python ?? ""), "cloudpickle": .string(about.cloudpickle ?? ""),
-                "answers": .bool(host.workers[about.session]?.contains(name) == true),
+                "session": .string("\(node.session)"), "name": .string(node.name),
+                "host": .string(node.host), "backend": .string(node.backend),
+                "python": .string(node.python ?? ""), "cloudpickle": .string(node.cloudpickle ?? ""),
+                "answers": .bool(host.workers[node.session]?.contains(name) == true),
             ])
         }
         return NeutralValue(pairs: [
             "version": .string(ProductVersion.text), "host": .string(hostName()),
             "time": .int(WallClock.sinceUnixEpoch.nanoseconds / 1_000),
-            "chunks": .string(chunkAddress ?? ""), "workers": .array(rows),
+            "chunks": .string(inspector.chunkAddress ?? ""), "workers": .array(rows),
         ])
     }
 

@@ -14,9 +14,10 @@ extension Limits {
 
 final class ExecutorService: UnstoredService {
     let name = "executors"
-    /// The names of all workers. `ServiceHosting` sets them directly before a call.
-    var workers: [SessionID: String] = [:]
+    private let inspector: Inspector
 
+    /// The names of all workers at the latest restart.
+    private var workers: [SessionID: String] = [:]
     private var latest: (id: Microseconds, at: Instant)?
     private var told: Set<SessionID> = []
     private var workerChanges: UInt64 = 0
@@ -26,9 +27,13 @@ final class ExecutorService: UnstoredService {
     private var counts = (workers: 0, executors: 0, actors: 0)
     private(set) var wakeUp = Microseconds.max
 
+    init(inspector: Inspector) { self.inspector = inspector }
+
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         guard call.verb == "restart" else { throw call.unknownVerb }
         _ = try call.arguments()
+        let named = inspector.workerNodes().map { ($0.session, $0.name.isEmpty ? "\($0.session)" : $0.name) }
+        workers = Dictionary(named) { first, _ in first }
         latest = (max(host.now, (latest?.id ?? 0) + 1), host.instant)
         (told, counts) = ([], (0, 0, 0))
         tellWorkers(host)
@@ -74,12 +79,5 @@ final class ExecutorService: UnstoredService {
 
     private func names(_ some: some Sequence<SessionID>) -> NeutralValue {
         .array(some.map { workers[$0] ?? "\($0)" }.sorted().map { .string($0) })
-    }
-}
-
-extension [WorkerPeer] {
-    var namesBySession: [SessionID: String] {
-        let pairs = map(\.about).map { ($0.session, $0.name.isEmpty ? "\($0.session)" : $0.name) }
-        return Dictionary(pairs) { first, _ in first }
     }
 }

@@ -7,28 +7,23 @@ import Wire
 
 final class NodeService: UnstoredService {
     let name = "nodes"
-    /// `ServiceHosting` sets them directly before a call.
-    var workers: [(peer: WorkerPeer, status: NodeStatus)] = []
-    private let expectsMore: Bool
+    private let inspector: Inspector
 
-    init(expectsMore: Bool) { self.expectsMore = expectsMore }
+    init(inspector: Inspector) { self.inspector = inspector }
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        defer { workers = [] }
         guard call.verb == "list" else { throw call.unknownVerb }
         _ = try call.arguments()
-        let rows = workers.map { peer, status in
-            // Clients count the slots of a backend, and those of a driver worker belong to none.
-            let about = peer.about
-            return Self.row(status, backend: about.drives.isEmpty ? about.backend : "\(about.drives)-drivers")
-        }
         let answer = NeutralValue(pairs: [
-            "nodes": .array(rows), "expects_more": .bool(expectsMore), "session_labels": .bool(true),
+            "nodes": .array(inspector.workerNodes().map(Self.row)),
+            "expects_more": .bool(!inspector.configuration.expected.isEmpty), "session_labels": .bool(true),
         ])
         host.answer(call, answer)
     }
 
-    private static func row(_ node: NodeStatus, backend: String) -> NeutralValue {
+    private static func row(_ node: NodeStatus) -> NeutralValue {
+        // Clients count the slots of a backend, and those of a driver worker belong to none.
+        let backend = node.drives.isEmpty ? node.backend : "\(node.drives)-drivers"
         let labels = node.labels.split(separator: "\n").map { line in
             let key = line.prefix { $0 != "=" }
             return NeutralPair(.string(String(key)), .string(String(line.dropFirst(key.count + 1))))

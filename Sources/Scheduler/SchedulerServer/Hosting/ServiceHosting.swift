@@ -2,7 +2,6 @@
 // called or restored, each turn only looks at `isInUse`.
 // `JobSessions` submits the tasks that services run, and `ServiceGuest` calls them for the control API.
 
-import ObjectStore
 import SchedulerCore
 import Services
 import SessionTransport
@@ -11,14 +10,10 @@ import Wire
 
 final class ServiceHosting: Part {
     let tables: Tables
-    private let objects: ObjectTables
-    private let inspector: Inspector
     private let ledger: TaskLedger
 
     let host: ServiceHost
-    private let executors = ExecutorService()
-    private let nodes: NodeService
-    private let checks = CheckService()
+    private let executors: ExecutorService
     private let lines = WaitingLines()
     private var wasCalled = false
     private(set) var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
@@ -35,12 +30,11 @@ final class ServiceHosting: Part {
 
     init(_ basics: Basics, inspector: Inspector, ledger: TaskLedger) {
         tables = basics.tables
-        objects = basics.objects
-        self.inspector = inspector
         self.ledger = ledger
         ledger.actors.service.liveOutput = { inspector.output(of: $0)?.pieces ?? [] }
         let (configuration, writer) = (tables.configuration, tables.state.writer)
-        nodes = NodeService(expectsMore: !configuration.expected.isEmpty)
+        executors = ExecutorService(inspector: inspector)
+        let (nodes, checks) = (NodeService(inspector: inspector), CheckService(inspector: inspector))
         host = ServiceHost(
             configuration.services()
                 + [ledger.actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
@@ -235,14 +229,6 @@ final class ServiceHosting: Part {
 
     /// Lets the services take a call.
     func take(_ call: ServiceCall, from session: SessionID, caller: () -> Caller) throws(WireError) {
-        if call.service == executors.name {
-            executors.workers = peers.allWorkers().namesBySession
-        } else if call.service == nodes.name {
-            nodes.workers = Array(zip(peers.allWorkers(), inspector.workerNodes()))
-        } else if call.service == checks.name {
-            checks.workers = peers.allWorkers()
-            checks.chunkAddress = objects.ownStore?.chunkAddress?.description
-        }
         guard call.service == ledger.actors.service.name else {
             return try services.take(call, from: session, caller: caller)
         }

@@ -17,10 +17,7 @@ extension NodeStatus {
     /// A peer that has just connected.
     package init(session: SessionID, kind: Kind, name: String, host: String, processID: UInt64) {
         self.init(
-            session: session, kind: kind, state: .connected, name: name, host: host, processID: processID,
-            python: nil, pythonExecutable: nil, cloudpickle: nil, swiftFunctions: [], labels: "", slots: 0,
-            running: 0, queued: 0, residentBytes: 0, memoryLimitBytes: 0, tasks: 0, connectedFor: .zero,
-            silentFor: .zero)
+            session: session, kind: kind, state: .connected, name: name, host: host, processID: processID)
     }
 }
 

@@ -90,7 +90,7 @@ package struct SchedulerCounters: Hashable, Sendable {
 }
 
 /// A resource of one worker, or of all workers. Memory is measured in bytes, everything else in thousandths.
-package struct ResourceUse: Hashable, Sendable {
+package struct ResourceUse: Hashable, Sendable, Codable {
     package var name: String
     package var offered: UInt64
     package var taken: UInt64
@@ -102,7 +102,7 @@ package struct ResourceUse: Hashable, Sendable {
     }
 }
 
-/// One worker or client in the listing of `isthmus nodes`.
+/// One worker or client. Every listing of them, for operators or for clients, is converted from this value.
 package struct NodeStatus: Hashable, Sendable {
     package enum Kind: String, Hashable, Sendable, CaseIterable {
         case worker
@@ -128,20 +128,26 @@ package struct NodeStatus: Hashable, Sendable {
     package var pythonExecutable: String?
     package var cloudpickle: String?
     /// The names of registered Swift functions.
-    package var swiftFunctions: [String]
-    package var labels: String
-    package var slots: Int
+    package var swiftFunctions: [String] = []
+    package var labels = ""
+    /// The backend that runs the worker's tasks; empty if the worker runs them itself.
+    package var backend = ""
+    /// For a driver worker, the name of its engine; otherwise empty.
+    package var drives = ""
+    package var slots = 0
     /// The attempts that were reported as running, and those that wait at the worker. Only for workers.
-    package var running: Int
-    package var queued: Int
+    package var running = 0
+    package var queued = 0
+    /// The attempts that have ended on the worker, with any status.
+    package var finished: UInt64 = 0
     /// The resident memory that the worker reported last; 0 before the first report.
-    package var residentBytes: UInt64
+    package var residentBytes: UInt64 = 0
     /// The memory limit in the worker's hello; 0 for none.
-    package var memoryLimitBytes: UInt64
+    package var memoryLimitBytes: UInt64 = 0
     /// The unfinished tasks of the client. Only for clients.
-    package var tasks: Int
-    package var connectedFor: Interval
-    package var silentFor: Interval
+    package var tasks = 0
+    package var connectedFor = Interval.zero
+    package var silentFor = Interval.zero
     /// The resources of a worker, cpu first.
     package var resources: [ResourceUse] = []
     /// The GPUs of a worker, with the names that the worker gave them.

@@ -1,6 +1,7 @@
 // Answers the requests of operators, from snapshots of the core and from the server's tables.
 
 import Logging
+import ObjectStore
 import Posix
 import SchedulerCore
 import SessionTransport
@@ -21,17 +22,24 @@ final class Inspector: Part {
         objects = basics.objects
     }
 
-    func clusterStatus() -> ClusterStatus {
-        let status = core.status()
-        return ClusterStatus(
+    /// The control API and the monitor both read the state of the whole cluster from here.
+    func sample() -> ClusterSample {
+        let workers = workerNodes()
+        let status = ClusterStatus(
             name: configuration.name, version: ProductVersion.text, epoch: leadership.epoch,
             processID: Posix.processID(), uptime: now - telemetry.startedAt,
             addresses: acceptor.addresses.map(\.description),
             clients: peers.allClients().count { !$0.hasLeft },
-            workers: peers.workerCount, slots: status.slots, tasks: telemetry.taskCounts(),
+            workers: peers.workerCount, slots: core.status().slots, tasks: telemetry.taskCounts(),
             payloadBytes: peers.argumentBytes + tasks.outcomeBytes,
-            stopping: leadership.isStopping, counters: telemetry.totals(), resources: allResources(),
+            stopping: leadership.isStopping, counters: telemetry.totals(),
+            resources: allResources(of: workers),
             stores: storeStatuses(), stateTrouble: leadership.trouble)
+        let named = core.backendSnapshots().map { BackendStatus($0, names: backends) }
+        return ClusterSample(
+            status: status, isLeader: leadership.isLeader, durability: state.store.durability,
+            stateBytes: state.store.storedBytes, workers: workers,
+            backends: leadership.isLeader ? named : [])
     }
 
     /// Only operators see a slow disk as trouble. Clients would take it for a store that has no room.
@@ -42,6 +50,9 @@ final class Inspector: Part {
             return StoreStatus(session: session, name: name, report: report)
         }
     }
+
+    /// Where clients may fetch the objects of the scheduler's own store.
+    var chunkAddress: String? { objects.ownStore?.chunkAddress?.description }
 
     // MARK: Nodes
 
@@ -59,10 +70,11 @@ final class Inspector: Part {
             state: worker.isDraining ? .draining : liveness(worker.lastHeard), name: worker.about.name,
             host: worker.about.host, processID: worker.about.processID, python: worker.about.python,
             pythonExecutable: worker.pythonExecutable, cloudpickle: worker.about.cloudpickle,
-            swiftFunctions: worker.swiftFunctions, labels: worker.labels, slots: Int(worker.slots),
-            running: running, queued: max(0, Int(held?.held ?? 0) - running),
-            residentBytes: worker.residentBytes,
-            memoryLimitBytes: worker.memoryLimit, tasks: 0, connectedFor: now - worker.about.connectedAt,
+            swiftFunctions: worker.swiftFunctions, labels: worker.labels, backend: worker.about.backend,
+            drives: worker.about.drives, slots: Int(worker.slots), running: running,
+            queued: max(0, Int(held?.held ?? 0) - running), finished: held?.finished ?? 0,
+            residentBytes: worker.residentBytes, memoryLimitBytes: worker.memoryLimit,
+            connectedFor: now - worker.about.connectedAt,
             silentFor: now - worker.lastHeard, resources: resources(of: worker), gpus: gpus(of: worker),
             store: worker.store.map {
                 StoreStatus(session: worker.about.session, name: worker.about.name, report: $0)
@@ -74,16 +86,13 @@ final class Inspector: Part {
         let lastHeard = max(client.lastHeard, client.link.lastHeard)
         return NodeStatus(
             session: client.about.session, kind: .client, state: liveness(lastHeard),
-            name: client.about.name,
-            host: client.about.host, processID: client.about.processID, python: client.about.python,
-            pythonExecutable: nil, cloudpickle: client.about.cloudpickle, swiftFunctions: [], labels: "",
-            slots: 0,
-            running: 0, queued: 0, residentBytes: 0, memoryLimitBytes: 0,
+            name: client.about.name, host: client.about.host, processID: client.about.processID,
+            python: client.about.python, cloudpickle: client.about.cloudpickle,
             tasks: Int(core.snapshot(of: client.handle)?.unfinished ?? 0),
             connectedFor: now - client.about.connectedAt, silentFor: now - lastHeard)
     }
 
-    private func liveness(_ lastHeard: Instant) -> NodeStatus.State {
+    func liveness(_ lastHeard: Instant) -> NodeStatus.State {
         now - lastHeard > Limits.heartbeatInterval * 2 ? .silent : .connected
     }
 
@@ -211,14 +220,6 @@ final class Inspector: Part {
         return .success(())
     }
 
-    func sample() -> ClusterSample {
-        let named = core.backendSnapshots().map { (name: backends.name($0.backend), snapshot: $0) }
-        return ClusterSample(
-            status: clusterStatus(), isLeader: leadership.isLeader, durability: state.store.durability,
-            stateBytes: state.store.storedBytes, workers: workerNodes(),
-            backends: leadership.isLeader ? named : [])
-    }
-
     // MARK: Resources
 
     /// The resources of one worker, without those that it does not have.
@@ -241,10 +242,10 @@ final class Inspector: Part {
     }
 
     /// The sum over all workers that accept tasks.
-    private func allResources() -> [ResourceUse] {
+    private func allResources(of workers: [NodeStatus]) -> [ResourceUse] {
         var sums: [ResourceUse] = []
-        for worker in peers.allWorkers() where !worker.isDraining {
-            for use in resources(of: worker) {
+        for worker in workers where worker.state != .draining {
+            for use in worker.resources {
                 if let place = sums.firstIndex(where: { $0.name == use.name }) {
                     sums[place].offered += use.offered
                     sums[place].taken += use.taken

@@ -14,17 +14,12 @@ struct BackendMeters {
 
     mutating func report(_ backends: [BackendSnapshot], _ names: BackendTable) {
         for backend in backends {
-            let figures = [
-                ("workers", Double(backend.workers)), ("slots", Double(backend.slots)),
-                ("running", Double(backend.running)), ("state", Double(backend.state.rawValue)),
-                ("tasks_total", Double(backend.ended)), ("failures_total", Double(backend.failures)),
-                ("overhead_seconds", Double(backend.overheadMicroseconds) / 1e6),
-            ]
+            let figures = BackendStatus(backend, names: names).figures
             while meters.count <= Int(backend.backend) {
                 let labels = [("backend", names.name(UInt8(meters.count)))]
-                meters.append(figures.map { Gauge(label: "isthmus_backend_\($0.0)", dimensions: labels) })
+                meters.append(figures.map { Gauge(label: "isthmus_backend_\($0.name)", dimensions: labels) })
             }
-            for (gauge, figure) in zip(meters[Int(backend.backend)], figures) { gauge.record(figure.1) }
+            for (gauge, figure) in zip(meters[Int(backend.backend)], figures) { gauge.record(figure.value) }
         }
     }
 

@@ -1,25 +1,6 @@
 internal import ControlAPI
 internal import TaskModel
 
-/// A resource in the output of `--json`: memory in bytes, everything else in thousandths.
-struct ResourceReport: Encodable {
-    let name: String
-    let offered: UInt64
-    let taken: UInt64
-
-    init(_ resource: Isthmus_Control_V1_Resource) {
-        name = resource.name
-        offered = resource.offered
-        taken = resource.taken
-    }
-}
-
-/// A GPU in the output of `--json`. `taken` is in thousandths.
-struct GpuReport: Encodable {
-    let name: String
-    let taken: UInt64
-}
-
 extension Pretty {
     /// For example "cpu 1.5/4, memory 1.0 GB/16.0 GB, gpu 1.5/2 (GPU-a 1, GPU-b 0.5)": the used and the
     /// offered amounts.

@@ -1,41 +1,6 @@
 internal import ControlAPI
 internal import TaskModel
 
-/// An object store in the output of `--json`.
-struct StoreListing: Encodable {
-    let node, name: String
-    let memoryBytes, memoryMaxBytes, spilledBytes, spillMaxBytes: UInt64
-    let objects, waiting, transfers: UInt64
-    let receivedBytes, sentBytes, relayedBytes: UInt64
-    let trouble: String
-
-    init(_ store: Isthmus_Control_V1_Store) {
-        node = store.node
-        name = store.name
-        memoryBytes = store.memoryBytes
-        memoryMaxBytes = store.memoryMaxBytes
-        spilledBytes = store.spilledBytes
-        spillMaxBytes = store.spillMaxBytes
-        objects = store.objects
-        waiting = store.waiting
-        transfers = store.transfers
-        receivedBytes = store.receivedBytes
-        sentBytes = store.sentBytes
-        relayedBytes = store.relayedBytes
-        trouble = store.trouble
-    }
-}
-
-/// Encodes nil as `null`. A plain optional property would be left out.
-struct Nullable<Value: Encodable>: Encodable {
-    let value: Value?
-
-    func encode(to encoder: any Encoder) throws {
-        var container = encoder.singleValueContainer()
-        try container.encode(value)
-    }
-}
-
 extension Pretty {
     /// The columns STORE, SPILLED and TRANSFERS of `isthmus nodes`; empty for a worker without a store.
     static func storeCells(_ node: Isthmus_Control_V1_Node) -> [String] {
