@@ -310,6 +310,19 @@ def test_cancel_ends_a_waiting_task(cluster: Cluster) -> None:
     assert future.cancelled()
 
 
+def test_a_task_whose_executor_died_has_no_run_time(cluster: Cluster) -> None:
+    cluster.scheduler()
+    cluster.worker()
+    client = cluster.client()
+    died = client.options(idempotent=False).submit(os._exit, 1)
+    slept = client.submit(tasks.sleep_then, 0.01, 1)
+    assert died.exception(60) is not None
+    assert slept.result(60) == 1
+    ran = {task["id"]: task.get("ran_us") for task in cluster.listing("tasks", "--state", "ended")["tasks"]}
+    assert ran[str(died.task_id)] is None
+    assert ran[str(slept.task_id)] >= 10_000
+
+
 def test_a_drained_worker_finishes_and_leaves(cluster: Cluster, tmp_path: Path) -> None:
     cluster.scheduler()
     worker = cluster.worker(name="leaving")

@@ -247,7 +247,12 @@ final class Jobs: TaskFollower {
     ) {
         let texts = [how.rawValue, Self.cut(error)]
         host.record(Change("end", job.id, [host.now], texts: texts, values: outcome), of: self)
-        if how == .failed { host.warn("job", "the job \(job.id) (\(job.function)) has failed: \(job.error)") }
+        if how == .failed {
+            host.warn(
+                "job",
+                "the job \(job.id) (\(job.function)) has failed: \(job.error) "
+                    + "(further failures in the next minute are not logged; a client's jobs() lists them)")
+        }
         answerWaiting(for: job, host)
     }
 

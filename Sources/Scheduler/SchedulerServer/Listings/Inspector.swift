@@ -174,13 +174,17 @@ final class Inspector: Part {
 
     func summary(of task: EndedTask) -> TaskSummary {
         let worker = worker(task.worker)
+        // Only an executor measures the time, so that of an attempt whose executor has died is unknown.
+        let isMeasured =
+            task.ranMicroseconds > 0 || task.worker.rawValue == 0 || task.status == .value
+            || task.status == .exception
         return TaskSummary(
             id: task.id, state: .ended,
             name: telemetry.history.endedNames[task.id] ?? functions.name(task.function),
             kind: functions.kind(task.function), attempt: task.attempt,
             worker: task.worker.rawValue == 0 ? nil : task.worker, workerName: worker?.about.name,
             age: now - task.submitted, status: task.status, reason: task.reason,
-            ran: .microseconds(Int64(task.ranMicroseconds)))
+            ran: isMeasured ? .microseconds(Int64(task.ranMicroseconds)) : nil)
     }
 
     private func name(of task: TaskSnapshot) -> String {
