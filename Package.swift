@@ -351,7 +351,7 @@ folder(
             [
                 "SchedulerServer", "SchedulerCore", "WorkerCore", "SessionCore", "SessionTransport",
                 "StateStore", "ObjectCore", "ObjectStore", "Services", "Broker", "Wire", "TaskModel",
-                "ZeroMQ", "WorkerServer", "ChunkTransport",
+                "ZeroMQ", "WorkerServer", "ChunkTransport", "Posix",
             ]),
         standalone(
             "SimulatorCommand",

@@ -25,7 +25,7 @@ from pathlib import Path
 
 from build import ROOT, TESTS, build
 from schemata import fitting
-from search import FIRST_WORLD, Search, Seeds, worlds
+from search import TASKS, Search, Seeds, workloads
 from table import Row, commit, read_rows, write_rows
 
 #: Seeds usually take a few seconds. What takes longer is in an endless loop, which also reveals the mutant.
@@ -75,17 +75,17 @@ class Programs:
     def files(self, mutant: str) -> list[str]:
         return re.findall(r"^\+\+\+ b/(.*)$", self.patches[mutant].read_text(), re.MULTILINE)
 
-    def play(self, seeds: Seeds, mutant: str, world: str) -> Found | None:
+    def play(self, seeds: Seeds, mutant: str, workload: str) -> Found | None:
         numbers = [str(seeds.first), str(seeds.count), str(seeds.nodes)]
-        command = [str(self.simulator), *numbers, seeds.faults, "quiet", *([f"--{world}"] if world else [])]
+        command = [str(self.simulator), *numbers, seeds.faults, workload]
         done = self._run(mutant, SEEDS_CPU_SECONDS_MAX, command)
         if done.returncode == 0:
             return None
         seed = re.findall(r"^seed (\d+)$", done.stdout, re.MULTILINE)[-1]
-        run = f"seed {seed}, {seeds.nodes} nodes, {seeds.faults}" + (f", {world}" if world else "")
+        run = f"seed {seed}, {seeds.nodes} nodes, {seeds.faults}, {workload}"
         # A seed that fails anyway would seem to find every mutant.
         if mutant and run not in self._sound:
-            if self.play(Seeds(int(seed), 1, seeds.nodes, seeds.faults), "", world):
+            if self.play(Seeds(int(seed), 1, seeds.nodes, seeds.faults), "", workload):
                 sys.exit(f"{run} fails without any mutant")
             self._sound.add(run)
         return Found(run, what_was_seen(done))
@@ -135,7 +135,7 @@ class Hunt:
 
     def search(self, programs: Programs, seconds: float) -> None:
         """Play new seeds with the mutants that are left."""
-        search = Search({name: worlds(programs.files(name)) for name in self.left})
+        search = Search({name: workloads(programs.files(name)) for name in self.left})
         end, lock = time.monotonic() + seconds, threading.Lock()
 
         def work() -> None:
@@ -145,7 +145,7 @@ class Hunt:
                 if turn is None:
                     return
                 lane, seeds = turn
-                found = programs.play(seeds, lane.mutant, lane.world)
+                found = programs.play(seeds, lane.mutant, lane.workload)
                 with lock:
                     search.give_back(lane, time.monotonic() - begun)
                     if found and lane.mutant in self.left:
@@ -171,7 +171,7 @@ class Hunt:
         run = self._earlier_run(name)
         if run is None:
             return None
-        return programs.play(Seeds(int(run[1]), 1, int(run[2]), run[3]), name, run[4] or FIRST_WORLD)
+        return programs.play(Seeds(int(run[1]), 1, int(run[2]), run[3]), name, run[4] or TASKS)
 
     def _earlier_run(self, name: str) -> re.Match[str] | None:
         return RUN.search(self.rows[name].found_by) if name in self.rows else None
@@ -184,7 +184,7 @@ def check_sample(patches: list[Path]) -> int:
     programs = Programs(patches, is_sample=True)
     missed = 0
     for name in programs.patches:
-        found = programs.play(SAMPLE_SEEDS, name, worlds(programs.files(name))[0])
+        found = programs.play(SAMPLE_SEEDS, name, workloads(programs.files(name))[0])
         print(f"{name}: {found.by}: {found.seen}" if found else f"{name}: not found", flush=True)
         missed += found is None
     return 1 if missed else 0
@@ -207,9 +207,9 @@ def main() -> int:
         return check_sample(patches)
     programs = Programs(patches)
     error = (
-        programs.play(Seeds(1, 40, 5, "heavy"), "", FIRST_WORLD)
-        or programs.play(Seeds(1, 200, 5, "heavy"), "", "objects")
-        or programs.play(Seeds(1, 200, 5, "heavy"), "", "failover")
+        programs.play(Seeds(1, 40, 5, "heavy"), "", TASKS)
+        or programs.play(Seeds(1, 40, 5, "heavy"), "", "objects")
+        or programs.play(Seeds(1, 40, 5, "heavy"), "", "failover")
         or programs.play(Seeds(1, 200, 5, "heavy"), "", "journal")
         or programs.test("")
     )

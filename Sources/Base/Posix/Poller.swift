@@ -24,34 +24,40 @@ package struct Poller: ~Copyable {
     }
 
     private static let readyMax = 64
-    private let descriptor: FileDescriptor
+    private let descriptor: FileDescriptor?
     private var found: [cposix_ready]
     private var ready: [Ready] = []
 
-    package init() throws(PosixError) {
-        descriptor = FileDescriptor(owning: try checked("epoll_create1", cposix_epoll_create()))
+    /// - Parameter isSimulated: a simulated node never waits, so its poller watches nothing. It then has no
+    ///   descriptor, of which a process would have too few for thousands of nodes.
+    package init(isSimulated: Bool = false) throws(PosixError) {
+        rawValue = isSimulated ? -1 : try checked("epoll_create1", cposix_epoll_create())
+        descriptor = isSimulated ? nil : FileDescriptor(owning: rawValue)
         found = Array(repeating: cposix_ready(), count: Self.readyMax)
         ready.reserveCapacity(Self.readyMax)
     }
 
     /// Readable when one of the watched descriptors is ready, so a poller can be watched by another one.
-    package var rawValue: Int32 { descriptor.rawValue }
+    package let rawValue: Int32
 
     package func watch(
         _ watched: Int32, for interest: Readiness = .readable, token: UInt64
     ) throws(PosixError) {
+        guard rawValue >= 0 else { return }
         _ = try checked(
-            "epoll_ctl(add)", cposix_epoll_add(descriptor.rawValue, watched, interest.rawValue, token))
+            "epoll_ctl(add)", cposix_epoll_add(rawValue, watched, interest.rawValue, token))
     }
 
     package func change(_ watched: Int32, to interest: Readiness, token: UInt64) throws(PosixError) {
+        guard rawValue >= 0 else { return }
         _ = try checked(
-            "epoll_ctl(change)", cposix_epoll_change(descriptor.rawValue, watched, interest.rawValue, token))
+            "epoll_ctl(change)", cposix_epoll_change(rawValue, watched, interest.rawValue, token))
     }
 
     /// Must be called before the descriptor is closed.
     package func unwatch(_ watched: Int32) throws(PosixError) {
-        _ = try checked("epoll_ctl(remove)", cposix_epoll_remove(descriptor.rawValue, watched))
+        guard rawValue >= 0 else { return }
+        _ = try checked("epoll_ctl(remove)", cposix_epoll_remove(rawValue, watched))
     }
 
     /// Blocks until a descriptor of the poller with this `rawValue` is ready, or a signal arrives. It needs
@@ -74,7 +80,7 @@ package struct Poller: ~Copyable {
         let nanoseconds = deadline == .distantFuture ? -1 : max(0, (deadline - now).nanoseconds)
         let count = unsafe found.withUnsafeMutableBufferPointer { found in
             unsafe cposix_epoll_wait(
-                descriptor.rawValue, found.baseAddress, Int32(found.count), nanoseconds)
+                rawValue, found.baseAddress, Int32(found.count), nanoseconds)
         }
         ready.removeAll(keepingCapacity: true)
         if count < 0 {

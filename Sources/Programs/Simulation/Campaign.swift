@@ -31,13 +31,13 @@ extension SimulationResult {
     /// history.
     package func report(commit: String, storyLinesMax: Int = 400) -> String {
         guard let violation else { return "" }
-        let options = self.options
+        let flags =
+            options.workloads == [.tasks]
+            ? ["--steps \(options.steps)"] : options.workloads.map { "--\($0)" }.sorted()
         var lines = [
-            "broken promise: \(violation.promise)",
-            "seed: \(options.seed)   nodes: \(options.nodes)   faults: \(options.faults.rawValue)   steps: "
-                + "\(options.steps)   commit: \(commit)",
+            "broken promise: \(violation.promise)", "commit: \(commit)",
             "again: isthmus simulate --seed \(options.seed) --nodes \(options.nodes) --faults "
-                + "\(options.faults.rawValue) --steps \(options.steps) --trace FILE",
+                + "\(options.faults.rawValue) \(flags.joined(separator: " ")) --trace FILE",
             setting,
         ]
         if let task = violation.task { lines.append("the story of task \(task):") }

@@ -1,15 +1,35 @@
 package import TaskModel
 
+/// The workloads that a run can have, in the order in which they settle after the faults of a wave.
+package enum WorkloadName: String, CaseIterable, Sendable {
+    case services, actors, failover, objects, tasks
+
+    func make(in world: World) -> Workload {
+        switch self {
+        case .services: ServicesWorkload(world)
+        case .actors: ActorWorkload(world)
+        case .failover: FailoverWorkload(world)
+        case .objects: ObjectWorkload(world)
+        case .tasks: TaskWorkload(world)
+        }
+    }
+}
+
 /// The parameters of a run.
 package struct SimulationOptions: Sendable {
     package var seed: UInt64
     /// The number of workers. Up to 8, this is a maximum, and the seed determines the number.
     package var nodes: Int
     package var faults: FaultLevel
-    /// The number of events before all faults are removed.
+    package var workloads: Set<WorkloadName>
+    /// The number of events before all faults are removed, if the only workload is that of tasks.
     package var steps: Int
 
-    package init(seed: UInt64, nodes: Int = 5, faults: FaultLevel = .heavy, steps: Int? = nil) {
+    package init(
+        seed: UInt64, nodes: Int = 5, faults: FaultLevel = .heavy, workloads: Set<WorkloadName> = [.tasks],
+        steps: Int? = nil
+    ) {
+        self.workloads = workloads
         self.seed = seed
         self.nodes = nodes
         self.faults = faults
@@ -37,7 +57,7 @@ package struct SimulationResult: Sendable {
     package let setting: String
 }
 
-/// Runs the production cores with a simulated network, clock and store. Equal options give equal runs.
+/// Runs production schedulers and workers in a simulated world. Equal options give equal runs.
 package enum Simulator {
     package static func run(_ options: SimulationOptions) -> SimulationResult {
         let world = World(options, trace: .off)
@@ -55,8 +75,8 @@ package enum Simulator {
     private static func result(of world: World) -> SimulationResult {
         SimulationResult(
             options: world.options, violation: world.violation, traceHash: world.hash.value,
-            steps: world.steps, tasks: world.auditor.tasksSubmitted,
+            steps: world.steps, tasks: world.taskCount,
             virtualSeconds: Int(world.now.nanoseconds / 1_000_000_000), coverage: world.coverage,
-            setting: world.setting.summary)
+            setting: world.summary)
     }
 }

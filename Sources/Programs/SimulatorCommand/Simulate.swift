@@ -8,12 +8,12 @@ internal import TaskModel
 struct Simulate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "isthmus simulate",
-        abstract: "Run the real cores under simulated faults, from a seed.",
+        abstract: "Run real schedulers and workers under simulated faults, from a seed.",
         discussion: """
             Scheduler, workers and clients over a virtual network, clock and store, in one thread: first \
             anything may go wrong, then everything is healed and must end. The same seed gives the same run. \
             A broken promise ends it with exit code 1 and the story of the task concerned; with --seeds, a \
-            fault or action that never came up does too.
+            fault or action that never came up does too. The workloads that are named share one cluster.
             """,
         version: "isthmus \(ProductVersion.text)")
 
@@ -28,13 +28,15 @@ struct Simulate: ParsableCommand {
     var steps: Int?
     @Option(help: ArgumentHelp("Write everything that happens in the (last) run here.", valueName: "file"))
     var trace: String?
-    @Flag(help: "Simulate large values instead: stores, transfers, spilling and lineage.") var objects = false
-    @Flag(help: "Simulate failovers instead: several schedulers, one store, and peers that return.")
+    @Flag(help: "Run graphs and chains with all options of tasks. This is the default workload.")
+    var tasks = false
+    @Flag(help: "Run large values: stores, transfers, spilling and lineage.") var objects = false
+    @Flag(help: "Run durable sessions and batches, while one leader after the other fails.")
     var failover = false
-    @Flag(help: "Simulate services instead: queues, topics, locks, counters and schedules, with failovers.")
+    @Flag(help: "Run queues, topics, locks, counters, schedules and jobs, with failovers.")
     var services = false
-    @Flag(help: "Simulate shared executors instead: actors, threads and coroutines, with failovers.")
-    var actors = false
+    @Flag(help: "Run actors, direct calls and pools of coroutines, with failovers.") var actors = false
+    @Flag(help: "Run all five workloads in one cluster.") var all = false
     @Option(help: "Printed with a failure: which build this is.") var commit = ProductVersion.text
 
     func validate() throws {
@@ -43,16 +45,8 @@ struct Simulate: ParsableCommand {
         }
         guard seeds >= 1 else { throw ValidationError("--seeds \(seeds): it begins at 1") }
         if let steps, steps < 1 { throw ValidationError("--steps \(steps): it begins at 1") }
-        if objects, steps != nil { throw ValidationError("--steps: a run with --objects has no such length") }
-        if failover, objects || steps != nil {
-            throw ValidationError("--failover: it goes with neither --objects nor --steps")
-        }
-        if services, objects || failover || steps != nil {
-            throw ValidationError("--services: it goes with none of --objects, --failover and --steps")
-        }
-        if actors, services || objects || failover || steps != nil {
-            throw ValidationError(
-                "--actors: it goes with none of --services, --objects, --failover and --steps")
+        if steps != nil, workloads != [.tasks] {
+            throw ValidationError("--steps: only a run of tasks alone has such a length; leave it out")
         }
         if let trace, trace.allSatisfy(\.isWhitespace) {
             throw ValidationError("--trace \"\(trace)\" is empty: give a file")
@@ -64,11 +58,10 @@ struct Simulate: ParsableCommand {
         if let trace, !FileManager.default.createFile(atPath: trace, contents: nil) {
             throw SimulationFailure("--trace \(trace): the file cannot be written")
         }
-        if let world { return try run(world) }
         let begun = MonotonicClock.now
         var campaign = Campaign()
         for number in 0..<seeds {
-            let options = SimulationOptions(seed: seed &+ number, nodes: nodes, faults: faults, steps: steps)
+            let options = options(ofRun: number)
             unsafe SeedOnTrap.current = options.seed
             let result = Simulator.run(options)
             guard campaign.add(result) else {
@@ -77,38 +70,21 @@ struct Simulate: ParsableCommand {
                 throw SimulationFailure("seed \(options.seed) breaks a promise")
             }
         }
-        try writeTrace(
-            SimulationOptions(seed: seed &+ (seeds - 1), nodes: nodes, faults: faults, steps: steps))
+        try writeTrace(options(ofRun: seeds - 1))
         try report(campaign, took: MonotonicClock.now - begun)
     }
 
-    private var world: (any WorldCampaign.Type)? {
-        if actors { return SharingCampaign.self }
-        if services { return ServiceCampaign.self }
-        if failover { return FailoverCampaign.self }
-        return objects ? ObjectCampaign.self : nil
+    private var workloads: Set<WorkloadName> {
+        let flags: [WorkloadName: Bool] = [
+            .tasks: tasks, .objects: objects, .failover: failover, .services: services, .actors: actors,
+        ]
+        let chosen = flags.filter { all || $0.value }.keys
+        return chosen.isEmpty ? [.tasks] : Set(chosen)
     }
 
-    private func run(_ world: any WorldCampaign.Type) throws {
-        let begun = MonotonicClock.now
-        var campaign = world.init()
-        for number in 0..<seeds {
-            let options = SimulationOptions(seed: seed &+ number, nodes: nodes, faults: faults)
-            unsafe SeedOnTrap.current = options.seed
-            let failure = campaign.run(options, commit: commit)
-            if failure != nil || number == seeds - 1 { try writeTrace(options) }
-            guard let failure else { continue }
-            try show(failure + "\n")
-            throw SimulationFailure("seed \(options.seed) breaks a promise")
-        }
-        let milliseconds = (MonotonicClock.now - begun).nanoseconds / 1_000_000
-        let counts = campaign.table.map { "\($0.name) \($0.count)" }.joined(separator: ", ")
-        try show(
-            "\(campaign.seeds) seeds, \(campaign.steps) steps, \(campaign.tasks) tasks in "
-                + "\(milliseconds) ms: every promise kept\ntrace hash: \(campaign.traceHashText)\n"
-                + "situations: \(counts)\n")
-        let missing = campaign.missing(faults)
-        if !missing.isEmpty { throw SimulationFailure("never came up: \(missing.joined(separator: ", "))") }
+    private func options(ofRun number: UInt64) -> SimulationOptions {
+        SimulationOptions(
+            seed: seed &+ number, nodes: nodes, faults: faults, workloads: workloads, steps: steps)
     }
 
     private func report(_ campaign: Campaign, took: Interval) throws {
@@ -119,11 +95,12 @@ struct Simulate: ParsableCommand {
                 + "\(milliseconds) ms: \(rate / 10).\(rate % 10) seeds/s, every promise kept",
             "trace hash: \(campaign.traceHashText)",
         ]
-        for (group, counts) in campaign.coverage.table {
+        for (group, counts) in campaign.coverage.table(of: workloads) {
             lines.append("\(group): " + counts.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
         }
         try show(lines.joined(separator: "\n") + "\n")
-        let missing = campaign.coverage.missing(faults)
+        guard workloads.count == 1, let workload = workloads.first else { return }
+        let missing = campaign.coverage.missing(faults, of: workload)
         // A single seed disables some faults and actions. A large campaign must cover all of them.
         if campaign.isLarge, !missing.isEmpty {
             throw SimulationFailure("never came up: \(missing.joined(separator: ", "))")
@@ -136,7 +113,7 @@ struct Simulate: ParsableCommand {
 
     private func writeTrace(_ options: SimulationOptions) throws {
         guard let trace else { return }
-        let story = world?.story(options) ?? Simulator.story(options, of: nil)
+        let story = Simulator.story(options, of: nil)
         let text = story.joined(separator: "\n") + "\n"
         guard FileManager.default.createFile(atPath: trace, contents: Data(text.utf8)) else {
             throw SimulationFailure("the trace cannot be written to \(trace)")

@@ -14,6 +14,7 @@ import Services
 package import SessionTransport
 package import StateStore
 package import TaskModel
+package import Wire
 
 /// Makes the parts, and gives them their turns. It is only used on one thread.
 package struct SchedulerLoop: ~Copyable {
@@ -200,6 +201,10 @@ package struct SchedulerLoop: ~Copyable {
     package var observer: (any SchedulerObserver)? {
         get { tables.observer }
         set { tables.observer = newValue }
+    }
+
+    package func openPermits(with connect: @escaping (DirectAddress, SessionID) throws -> any PermitSocket) {
+        attempts.direct.offers.openPermits(with: connect)
     }
 
     package func drain(worker: SessionID) { _ = desk.inspector.drain(worker) }

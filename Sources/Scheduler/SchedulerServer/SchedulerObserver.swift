@@ -1,6 +1,7 @@
 package import SchedulerCore
 package import SessionTransport
 package import TaskModel
+package import Wire
 
 /// Is told what happens in the turns of a scheduler. The simulator uses it to check guarantees; production
 /// has no observer. It must not use the loop, which is in the middle of a turn.
@@ -13,8 +14,8 @@ package protocol SchedulerObserver: AnyObject {
     func closes(_ session: SessionID, _ departure: Departure)
     /// A session ends because its peer has sent something that cannot be read.
     func expels(_ session: SessionID, _ reason: String)
-    /// A record is processed next, by its position in the frame with this number.
-    func takes(record: Int, ofFrame number: UInt64, from session: SessionID)
+    /// This record is processed next.
+    func takes(_ record: Record, of frame: ReceivedFrame, from session: SessionID)
     func submitted(_ task: TaskID, _ admission: Admission)
     /// A submission did not become a task, for a reason that the core does not know.
     func refused(_ task: TaskID)
@@ -27,9 +28,4 @@ package protocol SchedulerObserver: AnyObject {
     func absorbs(_ event: Event)
     /// - Parameter task: the task that the action concerns, if there is one.
     func performs(_ action: Action, on task: TaskID?)
-}
-
-extension SchedulerObserver {
-    package func adopted(_ attempt: AttemptID, by worker: SessionID) {}
-    package func records(_ fact: Fact) {}
 }

@@ -67,9 +67,9 @@ package final class LocalStore {
     /// - Parameters:
     ///   - cachesCopies: whether copies that other stores keep stay after their use.
     ///   - disk: nil for a file in the folder of the settings.
-    package init(_ settings: StoreSettings, cachesCopies: Bool, disk: (any Disk)? = nil)
-        throws(TransportError)
-    {
+    package init(
+        _ settings: StoreSettings, cachesCopies: Bool, disk: (any Disk)? = nil, isSimulated: Bool = false
+    ) throws(TransportError) {
         self.settings = settings
         core = Store(
             StoreBounds(
@@ -77,7 +77,7 @@ package final class LocalStore {
         let disk = if let disk { disk } else { try DiskThread(folder: settings.spillFolder) }
         self.disk = disk
         do throws(PosixError) {
-            let poller = try Poller()
+            let poller = try Poller(isSimulated: isSimulated)
             if let descriptor = disk.descriptor { try poller.watch(descriptor, token: 0) }
             let neighbours = settings.sharesWithNeighbours ? try Neighbours() : nil
             if let neighbours { try poller.watch(neighbours.descriptor, token: 0) }

@@ -26,7 +26,7 @@ extension Session {
     {
         if heartbeat > .zero { policy.heartbeat = heartbeat }
         // The scheduler may tolerate a long silence. This side reconnects to a silent scheduler much sooner.
-        if lease > .zero { policy.lease = min(lease, Limits.workerLease) }
+        if lease > .zero { policy.lease = min(lease, policy.silenceMax) }
         if silence > .zero { policy.lease = min(silence, policy.lease) }
         search.isDurable = isDurable
     }

@@ -9,6 +9,8 @@ package struct SessionPolicy: Hashable, Sendable, BitwiseCopyable {
     package var heartbeat = Limits.heartbeatInterval
     /// The longest time without receiving a frame from the peer.
     package var lease = Limits.workerLease
+    /// Connecting side: the longest silence that it tolerates, however long the lease of the welcome is.
+    package var silenceMax = Limits.workerLease
     /// Accepting side: whether the transport reliably reports the end of the peer. If so, silence over an
     /// existing connection is tolerated, for example from a suspended process, and the lease only counts
     /// from the loss of the connection.

@@ -13,6 +13,7 @@ extension WorkerLoop {
         // started.
         var next = 0
         while next < actions.count {
+            simulation?.notes(.performs(actions[next]))
             run(actions[next])
             next += 1
         }
@@ -51,6 +52,7 @@ extension WorkerLoop {
     }
 
     @discardableResult func release(_ handle: AttemptHandle) -> AttemptPayload {
+        simulation?.notes(.releases(handle, values[handle].payload))
         let payload = values.release(handle, now: now)
         definitions.release(payload.function)
         return payload

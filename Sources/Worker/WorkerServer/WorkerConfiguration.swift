@@ -65,6 +65,8 @@ package struct WorkerConfiguration: Sendable {
     package var gangPorts: String?
     /// Whether the output of all tasks is copied to this process's standard error.
     package var showsOutput = false
+    package var reportInterval = Limits.workerReportInterval
+    package var heldValuesBytesMax = Limits.heldValuesBytesMax
     package var objects = StoreSettings.unbounded
     package var memoryPause = MemoryPause.usual
     package var transfers = TransferAddress.automatic

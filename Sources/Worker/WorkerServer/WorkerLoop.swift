@@ -4,7 +4,7 @@ import Posix
 import SessionTransport
 import TaskModel
 import Wire
-import WorkerCore
+package import WorkerCore
 import ZeroMQ
 
 /// A command from another thread to the loop.
@@ -20,7 +20,7 @@ enum WorkerCommand: Sendable {
 /// The single thread of a worker. In each turn it polls the scheduler's connection, the sockets and
 /// processes of the executors, and the mailbox; handles everything that is waiting; lets the core decide;
 /// performs its actions; and writes.
-final class WorkerLoop {
+package final class WorkerLoop {
     /// The state of the worker.
     enum Stage {
         /// Executors are being started. The worker has not contacted the scheduler yet.
@@ -52,20 +52,21 @@ final class WorkerLoop {
     let configuration: WorkerConfiguration
     let context: Context
     let logger: Logger
-    private let mailbox: Mailbox<WorkerCommand>
+    /// A simulated worker has a simulation and no mailbox.
+    private let mailbox: Mailbox<WorkerCommand>?
+    unowned let simulation: (any WorkerSimulation)?
     let joined: @Sendable () -> Void
 
-    var core: WorkerStateMachine
+    package internal(set) var core: WorkerStateMachine
     var poller: Poller
     var connector: Connector?
-    let link = SchedulerLink()
+    package let link = SchedulerLink()
     let executors: ExecutorPool
     var definitions: KeptDefinitions
-    let values: AttemptValues
+    package let values: AttemptValues
     var actions: [Action] = []
-    private var commands: [WorkerCommand] = []
     var stage = Stage.warming
-    var failure: WorkerError?
+    package internal(set) var failure: WorkerError?
     let selfWatch: SelfWatch
     let parts: RunningParts
     let packages: PackageEnvironments
@@ -73,7 +74,8 @@ final class WorkerLoop {
 
     init(
         configuration: WorkerConfiguration, context: Context, logger: Logger,
-        mailbox: Mailbox<WorkerCommand>, joined: @escaping @Sendable () -> Void
+        mailbox: Mailbox<WorkerCommand>?, simulation: (any WorkerSimulation)? = nil,
+        joined: @escaping @Sendable () -> Void
     ) throws(WorkerError) {
         guard configuration.slots > 0, configuration.slots <= Limits.slotsPerWorkerMax else {
             throw WorkerError(
@@ -86,7 +88,8 @@ final class WorkerLoop {
         guard configuration.devices.count <= Limits.devicesPerWorkerMax else {
             throw WorkerError("A worker has at most \(Limits.devicesPerWorkerMax) gpus.")
         }
-        executors = try ExecutorPool(configuration, logger: logger)
+        executors = try ExecutorPool(configuration, logger: logger, simulation: simulation)
+        self.simulation = simulation
         self.configuration = configuration
         self.context = context
         self.logger = logger
@@ -95,16 +98,16 @@ final class WorkerLoop {
         selfWatch = SelfWatch(configuration, logger: logger)
         parts = RunningParts(configuration.parts, mailbox: mailbox)
         packages = PackageEnvironments(configuration, link: link, logger: logger)
-        core = WorkerStateMachine(configuration.shape)
+        core = WorkerStateMachine(simulation?.shape ?? configuration.shape)
         definitions = KeptDefinitions(executors: core.executorCount)
         do {
-            let store = try LocalStore(configuration.objects, cachesCopies: true)
+            let store = try simulation?.localStore ?? LocalStore(configuration.objects, cachesCopies: true)
             values = AttemptValues(
-                store, link: link, worker: configuration.name,
-                lastObjectNumber: UInt32(truncatingIfNeeded: randomUInt64()))
-            poller = try Poller()
+                store, link: link, configuration,
+                lastObjectNumber: UInt32(truncatingIfNeeded: simulation?.randomNumber() ?? randomUInt64()))
+            poller = try Poller(isSimulated: simulation != nil)
             try poller.watch(store.pollDescriptor, token: Token.store)
-            try poller.watch(mailbox.pollDescriptor, token: Token.mailbox)
+            if let mailbox { try poller.watch(mailbox.pollDescriptor, token: Token.mailbox) }
         } catch {
             throw WorkerError("The worker cannot wait for its sockets: \(error)")
         }
@@ -117,7 +120,7 @@ final class WorkerLoop {
         defer {
             executors.killAll()
             parts.stop()
-            mailbox.close()
+            mailbox?.close()
         }
         try parts.openPorts(of: store, configuration.transfers, scheduler: configuration.scheduler, logger)
         try executors.prepare(adding: parts.adding)
@@ -143,6 +146,11 @@ final class WorkerLoop {
         }
         now = MonotonicClock.now
         for event in ready { take(event) }
+        completeTurn()
+    }
+
+    /// The rest of a turn, after the executors have been read.
+    func completeTurn() {
         takeCommands()
         takeSchedulerEvents()
         runPeriodicChecks()
@@ -159,9 +167,12 @@ final class WorkerLoop {
         endWhenLeft()
     }
 
-    func absorb(_ event: Event) { core.absorb(event, now: now, into: &actions) }
+    func absorb(_ event: Event) {
+        core.absorb(event, now: now, into: &actions)
+        simulation?.notes(.absorbed(event))
+    }
 
-    private func wakeUp() -> Instant {
+    func wakeUp() -> Instant {
         var wakeUp = min(min(core.wakeUp, link.wakeUp), min(link.reportAt, stage.deadline), store.wakeUp)
         if core.attemptCount > 0 { wakeUp = min(wakeUp, min(executors.memoryAt, selfWatch.output.dueAt)) }
         if selfWatch.output.wasBusy { wakeUp = min(wakeUp, selfWatch.output.dueAt) }
@@ -192,7 +203,8 @@ final class WorkerLoop {
     }
 
     func takeCommands() {
-        mailbox.takeAll(into: &commands)
+        var commands: [WorkerCommand] = []
+        mailbox?.takeAll(into: &commands)
         for command in commands {
             switch command {
             case .drain:
@@ -204,7 +216,6 @@ final class WorkerLoop {
                 if link.isWelcome, parts.isExpected(message) { link.outgoing.write(message) }
             }
         }
-        commands.removeAll(keepingCapacity: true)
     }
 
     private func runPeriodicChecks() {
@@ -217,7 +228,7 @@ final class WorkerLoop {
             }
         }
         if now >= selfWatch.stacks.wakeUp { selfWatch.stacks.advance(now: now, link: link, find: process) }
-        if link.takeDueReport(now: now) { report() }
+        if link.takeDueReport(every: configuration.reportInterval, now: now) { report() }
         if now >= selfWatch.output.dueAt {
             selfWatch.output.relay(executors.processes, over: core.attemptCount > 0 ? link : nil, now: now)
         }
@@ -229,7 +240,8 @@ final class WorkerLoop {
         let (snapshot, living) = (core.snapshot(), executors.living)
         let resident = living.reduce(0) { $0 + $1.residentBytes }
         let state = [Field("rss", .unsigned(resident)), Field("draining", .flag(snapshot.isDraining))]
-        link.report(load(snapshot) + state + selfWatch.fields(living, now: now))
+        let usage = simulation == nil ? selfWatch.fields(living, now: now) : []
+        link.report(load(snapshot) + state + usage)
     }
 
     func load(_ snapshot: WorkerSnapshot) -> [Field] {

@@ -41,13 +41,13 @@ final class RunningParts {
     private var host: String?
     let checks = Checks()
     private let parts: [any WorkerPart]
-    private let mailbox: Mailbox<WorkerCommand>
+    private let mailbox: Mailbox<WorkerCommand>?
     private var started: [any WorkerPart] = []
     private var isDraining = false
     /// The services that have spoken in this session. Another scheduler may not even know the record.
     private var heard: Set<String> = []
 
-    init(_ parts: [any WorkerPart], mailbox: Mailbox<WorkerCommand>) {
+    init(_ parts: [any WorkerPart], mailbox: Mailbox<WorkerCommand>?) {
         self.parts = parts
         self.mailbox = mailbox
     }
@@ -89,7 +89,7 @@ final class RunningParts {
 
     private func sender(to service: String) -> @Sendable ([UInt8]) -> Void {
         // The mailbox only refuses when the loop has ended.
-        { [mailbox] in try? mailbox.post(.send(ServiceMessage(service: service, $0))) }
+        { [mailbox] in try? mailbox?.post(.send(ServiceMessage(service: service, $0))) }
     }
 
     /// How any thread can answer a service that has just spoken.

@@ -91,6 +91,10 @@ package struct Coverage: Sendable {
     var statuses = Tally<OutcomeStatus>()
     var reasons = Tally<OutcomeReason>()
     var refusals = Tally<RefusalName>()
+    var objects = Tally<ObjectSituation>()
+    var failover = Tally<FailoverSituation>()
+    var services = Tally<ServiceSituation>()
+    var actors = Tally<ActorSituation>()
 
     package init() {}
 
@@ -112,12 +116,37 @@ package struct Coverage: Sendable {
         statuses.add(other.statuses)
         reasons.add(other.reasons)
         refusals.add(other.refusals)
+        objects.add(other.objects)
+        failover.add(other.failover)
+        services.add(other.services)
+        actors.add(other.actors)
     }
 
-    /// Names and counts, in groups.
-    package var table: [(group: String, counts: [(name: String, count: UInt64)])] {
+    package typealias Group = (group: String, counts: [(name: String, count: UInt64)])
+
+    /// What has occurred of all that these workloads aim at.
+    package func table(of workloads: Set<WorkloadName>) -> [Group] {
+        WorkloadName.allCases.filter(workloads.contains).flatMap { name -> [Group] in
+            guard let (counts, _) = situations(of: name) else { return groupsOfTasks }
+            return [(workloads.count == 1 ? "situations" : "situations of \(name)", counts)]
+        }
+    }
+
+    private func situations(of name: WorkloadName) -> (
+        counts: [(name: String, count: UInt64)], withoutFaults: UInt8
+    )? {
+        switch name {
+        case .objects: (objects.table, ObjectSituation.killed.rawValue)
+        case .failover: (failover.table, FailoverSituation.crashed.rawValue)
+        case .services: (services.table, ServiceSituation.callRepeated.rawValue)
+        case .actors: (actors.table, ActorSituation.actorRestarted.rawValue)
+        case .tasks: nil
+        }
+    }
+
+    private var groupsOfTasks: [Group] {
         [
-            ("faults", faults.table), ("trials", trials.table),
+            ("faults", Array(faults.table.prefix(Fault.byChance.count))), ("trials", trials.table),
             ("scheduler events", schedulerEvents.table), ("scheduler actions", schedulerActions.table),
             ("worker events", workerEvents.table), ("worker actions", workerActions.table),
             ("session actions", sessionActions.table), ("outcomes", statuses.table),
@@ -125,19 +154,24 @@ package struct Coverage: Sendable {
         ]
     }
 
-    /// Reasons that only the servers around the cores use, which the simulator replaces.
-    private static let serverReasons: [OutcomeReason] = [
+    /// Reasons that the workload of tasks gives no cause for.
+    private static let otherReasons: [OutcomeReason] = [
         .unknownOption, .malformed, .sessionClosed, .argumentsNotLoadable, .valueLost,
     ]
 
     /// What never occurred. Without faults, much of it is impossible, so only missing trials are reported.
-    package func missing(_ level: FaultLevel) -> [String] {
-        var excused = Set(Self.serverReasons.map { "reasons: \($0)" })
+    /// A workload reaches its rare situations only if it is alone.
+    package func missing(_ level: FaultLevel, of name: WorkloadName) -> [String] {
+        if let (counts, withoutFaults) = situations(of: name) {
+            return counts.prefix(level == .heavy ? .max : Int(withoutFaults)).filter { $0.count == 0 }.map(
+                \.name)
+        }
+        var excused = Set(Self.otherReasons.map { "reasons: \($0)" })
         if level == .none {
             for trial in Trial.allCases where trial.needsFaults { excused.insert("trials: \(trial)") }
         }
         var missing: [String] = []
-        for (group, counts) in table where level != .none || group == "trials" {
+        for (group, counts) in groupsOfTasks where level != .none || group == "trials" {
             missing += counts.filter { $0.count == 0 }.map { "\(group): \($0.name)" }
         }
         return missing.filter { !excused.contains($0) }

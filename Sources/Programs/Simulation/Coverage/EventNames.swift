@@ -9,7 +9,7 @@ enum SchedulerEventName: UInt8, CaseIterable {
     case functionForgotten, workerCutOff, workersReturned, leadTaken, sequencesSkipped
     case substituteDefined, backendExpected, backendPreferred, attemptsUnknown
 
-    /// Nil for what this world does not have: object stores, uploads, batches, pauses, suspensions, and
+    /// Nil for what only other workloads have: object stores, uploads, batches, pauses, suspensions, and
     /// workers that return with their attempts.
     init?(_ event: SchedulerCore.Event) {
         switch event {
@@ -50,7 +50,7 @@ enum WorkerEventName: UInt8, CaseIterable {
     case executorDied, executorBroke, executorUnfit, memoryExceeded, attemptReturned, probed, initializerEnded
     case workerStarted, functionRemoved, executorWasIdle
 
-    /// Nil for what these workers do not do: return with their attempts, host guests, or get new code.
+    /// Nil for what the workload of tasks lacks: returns with attempts, guests, and new code.
     init?(_ event: WorkerCore.Event) {
         switch event {
         case .debuggerEntered, .debuggerLeft: return nil

@@ -7,6 +7,8 @@ import SchedulerServer
 import SessionTransport
 import TaskModel
 import Wire
+import WorkerCore
+import WorkerServer
 
 final class FailoverAuditor {
     /// What the store had when a lease was granted.
@@ -17,38 +19,43 @@ final class FailoverAuditor {
         var workers: Set<UInt64>
     }
 
-    unowned let world: FailoverWorld
+    unowned let world: World
     var clients: [SessionID: DurableClient] = [:]
     var forgottenBatches: Set<String> = []
     private(set) var tasks: [TaskID: FailoverTask] = [:]
     private var ordered: [FailoverTask] = []
     /// By the value that they return.
     private(set) var runs: [UInt64: (task: FailoverTask, inputs: [UInt64])] = [:]
-    var state = StoredState([[UInt8]]())
+    var state: StoredState { world.redis.meaning }
     var storedEpoch: UInt64 = 0
     private var terms: [UInt64: Term] = [:]
     /// The sessions of workers that a new leader has to wait for, with the epoch of their `holding`.
     private var awaited: [SessionID: UInt64] = [:]
 
-    init(world: FailoverWorld) { self.world = world }
+    /// The outcomes that each worker retains with the numbers of their frames, by its life.
+    private var unrecorded: [Int: [(outcome: ReceivedRecord, frame: UInt64)]] = [:]
+    /// The outcomes that a leader has refused. They may come from values that were not stored.
+    private var refused: Set<[UInt8]> = []
+
+    init(world: World) { self.world = world }
 
     /// A task that should have ended when all is quiet.
     var openTask: FailoverTask? {
         ordered.first { task in
-            let isAwaited = !task.client.hasLeft && !task.isReleased && task.told == nil
+            let isAwaited = !task.client.hasLeft && !task.isReleased && !task.hasOutcome
             return isAwaited || task.client.isStored && task.submittedIn != nil && task.end == nil
         }
     }
 
     func add(_ task: FailoverTask) {
         world.note(
-            "client submits \(task.id), options \(task.options), inputs \(task.inputs.map(\.id))"
+            "client submits \(task.id), \(task.optionsText), inputs \(task.dependencies)"
                 + (task.isPut ? ", a put" : task.original.map { ", attached to \($0.id)" } ?? ""))
         tasks[task.id] = task
         ordered.append(task)
         if let original = task.original { original.isFetched = true }
         if task.isPut {
-            world.count(.put)
+            world.count(failover: .put)
             runs[task.label] = (task, [])
         }
     }
@@ -62,13 +69,12 @@ final class FailoverAuditor {
     /// Returns the value of this run; nil if it raises an exception.
     func starts(_ head: Wire.Assignment, inputs: [UInt64]) -> UInt64? {
         guard let task = tasks[head.attempt.task] else { return nil }
-        task.starts += 1
         world.expect(!task.mustNotStart, "a task starts that was cancelled before it began", task.id)
-        if task.starts > 1 { world.count(.startedAgain) }
-        if task.usesGPU { world.count(.gpuUsed) }
+        if task.starts > 1 { world.count(failover: .startedAgain) }
+        if task.usesGPU { world.count(failover: .gpuUsed) }
         world.expect(task.starts == 1 || task.isIdempotent, "a task that must not start twice does", task.id)
         world.expect(
-            head.function == task.function && (head.devices != 0) == task.usesGPU
+            (head.devices != 0) == task.usesGPU
                 && inputs.count == task.inputs.count,
             "an attempt is not what was submitted", task.id)
         if task.raises { return nil }
@@ -83,10 +89,9 @@ final class FailoverAuditor {
 
     /// Complains if the attempt could have gone on.
     private func disowned(_ attempt: AttemptID, of worker: SessionID, epoch: UInt64) {
-        world.note("\(attempt) is disowned in epoch \(epoch)")
-        world.count(.attemptDisowned)
+        world.count(failover: .attemptDisowned)
         guard let task = tasks[attempt.task], let term = terms[epoch], let from = awaited[worker],
-            world.now < term.since + FailoverSetting.workerLease.atLeast
+            world.now < term.since + Limits.workerLease.atLeast
         else { return }
         let client = task.client
         let isOrphan =
@@ -101,7 +106,7 @@ final class FailoverAuditor {
 
     // MARK: What schedulers send
 
-    func sends(_ received: LineRecord, to session: SessionID, epoch: UInt64) throws {
+    func sends(_ received: ReceivedRecord, to session: SessionID, epoch: UInt64) throws {
         switch received.record.type {
         case .accepted:
             guard let client = clients[session], client.isDurable else { return }
@@ -109,12 +114,12 @@ final class FailoverAuditor {
                 world.expect(
                     mayBeRefused(task), "a task is accepted, and the store does not have it", task.id)
             }
-        case .outcome: sends(FailoverTask.End(received.body[...]))
+        case .outcome where clients[session] != nil: sends(FailoverTask.End(received.body[...]))
         case .assign:
             let head = try received.read { body, _ in
                 try Wire.Assignment(decoding: &body, flags: received.record.flags)
             }
-            guard let task = tasks[head.attempt.task] else { throw WireError("an unknown task is assigned") }
+            guard let task = tasks[head.attempt.task] else { return }
             assigns(task, attempt: head.attempt.number, epoch: epoch)
         case .disown:
             for attempt in try received.attempts { disowned(attempt, of: session, epoch: epoch) }
@@ -152,7 +157,7 @@ final class FailoverAuditor {
     private func sends(_ end: FailoverTask.End) {
         guard let task = tasks[end.task] else { return world.expect(false, "an unknown task ends", end.task) }
         if end.status == .refused {
-            world.count(.refused)
+            world.count(failover: .refused)
             world.expect(task.submittedIn == nil, "a task is stored, and told to be refused", task.id)
             return world.expect(mayBeRefused(task), "a task is refused without a reason", task.id)
         }
@@ -175,32 +180,77 @@ final class FailoverAuditor {
     }
 }
 
-extension FailoverAuditor: SchedulerObserver {
-    func lost(_ session: SessionID, _ departure: Departure) {
-        if departure != .closed { clients[session]?.wasLost = true }
+extension FailoverAuditor {
+    func observe(_ step: SchedulerStep, at scheduler: SchedulerNode) throws {
+        switch step {
+        case .sends(let record, let session, let epoch): try sends(record, to: session, epoch: epoch)
+        case .takes(let record, let session) where record.type == .holding:
+            guard let worker = world.workerSessions[session]?.worker, let epoch = scheduler.lease?.epoch
+            else { return }
+            returns(UInt64(worker.life), as: session, from: try record.heldWork.epoch.rawValue, to: epoch)
+        case .lost(let session, let departure):
+            if clients[session] != nil, departure != .closed { world.count(failover: .clientLost) }
+        case .absorbs(.sessionKnown): world.count(failover: .sessionKnown)
+        case .adopted(let attempt, _):
+            guard let task = tasks[attempt.task] else { return }
+            world.count(failover: .attemptAdopted)
+            if !task.inputs.isEmpty { world.count(failover: .consumerAdopted) }
+            if task.usesGPU { world.count(failover: .gpuAdopted) }
+            if !task.isIdempotent { world.count(failover: .notIdempotentAdopted) }
+        case _: return
+        }
     }
 
-    func expels(_ session: SessionID, _ reason: String) {
-        world.expect(false, "a scheduler takes a record as malformed: \(reason)")
+    func observe(_ event: WorkerEvent, at worker: WorkerNode) throws {
+        guard let loop = worker.loop else { return }
+        switch event {
+        case .step(.takes(let record, let frame)):
+            try takes(ReceivedRecord(record: record, frame: frame), at: worker, loop)
+        case .endsSession: unrecorded[worker.life] = nil
+        case .wrote(let record) where record.type == .workerFinished:
+            unrecorded[worker.life, default: []].append((record, loop.link.outgoing.lastWritten))
+            guard worker.isReturning else { return }
+            world.count(failover: .outcomeRepeated)
+            world.expect(!refused.contains(record.body), "a worker repeats an outcome that was disowned")
+        case .wrote(let record) where record.type == .returned:
+            let id = try record.attempts[0]
+            tasks[id.task]?.mayBeHeld = false
+            tasks[id.task]?.returned.insert(id.number)
+        case _: return
+        }
     }
 
-    func adopted(_ attempt: AttemptID, by worker: SessionID) {
-        world.note("\(attempt) is adopted")
-        world.count(.attemptAdopted)
-        guard let task = tasks[attempt.task] else { return }
-        if !task.inputs.isEmpty { world.count(.consumerAdopted) }
-        if task.usesGPU { world.count(.gpuAdopted) }
-        if !task.isIdempotent { world.count(.notIdempotentAdopted) }
+    private func takes(_ record: ReceivedRecord, at worker: WorkerNode, _ loop: WorkerLoop) throws {
+        switch record.type {
+        case .assign:
+            let head = try Attempt(record).head
+            let (task, epoch) = (head.attempt.task, world.workerSessions[worker.session]?.epoch)
+            world.expect(
+                !loop.link.awaitsAdoption, "a worker gets a task before the answer to its `holding`", task)
+            world.expect(
+                loop.core.heldAttempts().allSatisfy { $0.devices & head.devices == 0 },
+                "two attempts share a gpu", task)
+            guard tasks[task] != nil, epoch == world.epoch, world.leader?.links[worker.session]?.begun != nil
+            else { return }
+            let isHeld = world.workers.contains { other in
+                guard let loop = other.loop, !loop.link.awaitsAdoption,
+                    world.leader?.links[other.session]?.begun != nil,
+                    world.workerSessions[other.session]?.epoch == epoch
+                else { return false }
+                return loop.core.heldAttempts().contains { $0.id.task == task }
+            }
+            world.expect(!isHeld, "a task is assigned while a worker of the same leader has it", task)
+        case .disown:
+            for (outcome, _) in unrecorded[worker.life] ?? []
+            where try record.attempts.contains(AttemptEnd(outcome).head.attempt) {
+                refused.insert(outcome.body)
+            }
+        case .recorded:
+            while let (outcome, frame) = unrecorded[worker.life]?.first, frame <= record.body.number(at: 0) {
+                unrecorded[worker.life]?.removeFirst()
+                if refused.remove(outcome.body) == nil { forgets(FailoverTask.End(outcome.body[...])) }
+            }
+        case _: return
+        }
     }
-
-    func accepted(_ session: SessionID, _ link: OutgoingLink) {}
-    func closes(_ session: SessionID, _ departure: Departure) {}
-    func takes(record: Int, ofFrame number: UInt64, from session: SessionID) {}
-    func submitted(_ task: TaskID, _ admission: Admission) {}
-    func refused(_ task: TaskID) {}
-    func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {}
-    func absorbs(_ event: SchedulerCore.Event) {
-        if case .sessionKnown = event { world.count(.sessionKnown) }
-    }
-    func performs(_ action: SchedulerCore.Action, on task: TaskID?) {}
 }

@@ -1,8 +1,9 @@
+import ObjectStore
 import TaskModel
 import Wire
 
 /// What a client has asked for, and what the auditor has seen of it.
-final class FailoverTask {
+final class FailoverTask: ClientTask {
     /// An outcome, as the store or a client has it.
     struct End: Equatable {
         let task: TaskID
@@ -16,29 +17,25 @@ final class FailoverTask {
             status = OutcomeStatus(rawValue: body[20]) ?? .lost
             reason = OutcomeReason(rawValue: body[21]) ?? .malformed
             let part = OutcomeHead.bytes + Int(body.number(at: 40, bytes: 4))
-            value = status == .value ? body.number(at: part + 8 + PayloadView.headerBytes) : nil
+            value =
+                status == .value && body.count >= part + 16 + PayloadView.headerBytes
+                ? body.number(at: part + 8 + PayloadView.headerBytes) : nil
         }
     }
 
-    let id: TaskID
     unowned let client: DurableClient
     /// Its argument, or its value if that is put.
     let label: UInt64
-    let function: UInt32
     let inputs: [FailoverTask]
     /// The task to which it is attached.
     var original: FailoverTask?
-    var (isPut, isIdempotent, usesGPU, isInvalid, raises) = (false, true, false, false, false)
+    var (isPut, usesGPU, isInvalid, raises) = (false, false, false, false)
 
-    var isReleased = false
-    var cancelScope: CancelScope?
     var mayBeCancelled = false
     /// Whether it may be cancelled although it has begun.
     var mayBeStopped = false
     var mustNotStart = false
     var isFetched = false
-    /// The first outcome that its client has received.
-    var told: End?
 
     /// The epochs in which the store got its submission and its outcome.
     var submittedIn: UInt64?
@@ -52,17 +49,20 @@ final class FailoverTask {
     var returned: Set<UInt32> = []
     /// Whether an attempt was sent that no worker has returned.
     var mayBeHeld = false
-    var starts = 0
     /// Whether the store had its job, and not that job's end, when it got this task.
     var hasLivingJob = false
 
-    init(_ id: TaskID, of client: DurableClient, label: UInt64, function: UInt32, inputs: [FailoverTask]) {
-        self.id = id
+    init(of client: DurableClient, inputs: [FailoverTask]) {
         self.client = client
-        self.label = label
-        self.function = function
         self.inputs = inputs
+        label = client.world.newNumber()
+        super.init(of: client)
+        dependencies = inputs.map(\.id.sequence)
+        parent = client.job?.id
+        payload = StoredValue(number: label)
     }
+
+    override var mayLackDispatch: Bool { !isIdempotent && !mayBeHeld }
 
     /// Whether what it submits belongs to a batch.
     var isJob: Bool { client.kind == .detached || client.job != nil }
@@ -74,14 +74,4 @@ final class FailoverTask {
         return !isPut && hasLivingJob && job.mustRun && !job.mayBeCancelled && !client.mayBeForgotten
     }
 
-    /// The number of its options, which has one bit for each.
-    var options: UInt32 { (isIdempotent ? 0 : 1) + (usesGPU ? 2 : 0) + (isInvalid ? 4 : 0) }
-
-    static func fields(ofOptions number: UInt32) -> [Field] {
-        let all = [
-            Field("idempotent", .flag(false)), Field("resource.gpu", .unsigned(1_000)),
-            Field("nonsense", .flag(true), matters: true),
-        ]
-        return all.indices.filter { number >> $0 & 1 == 1 }.map { all[$0] }
-    }
 }

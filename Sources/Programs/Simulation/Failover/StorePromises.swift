@@ -1,13 +1,12 @@
 // The promises about what is stored. A task is submitted and ended at most once. Its outcome has a reason,
 // and was computed from the stored values of its dependencies. A result is only dropped when nobody is owed
-// it. A snapshot means the same as what it replaces, and a worker keeps an outcome until it is stored.
+// it. A worker keeps an outcome until it is stored.
 
 import TaskModel
 import Wire
 
 extension FailoverAuditor {
     func stored(_ entry: StoredEntry) {
-        state.apply(entry)
         let content = entry.content
         guard let client = clients[entry.session] else { return storedWithoutSession(entry) }
         world.expect(client.isDurable, "the store has a session without durability")
@@ -33,28 +32,21 @@ extension FailoverAuditor {
                 if let task = task(at: 0, plus: offset) { released(task) }
             }
         case .fetched: if let task = task(at: 0) { task.retainedAt = task.retainedAt ?? world.now }
-        case .submittedByJob: world.count(.submittedByJob)
+        case .submittedByJob: world.count(failover: .submittedByJob)
         case .clientLeft: world.note("the store has that client \(client.session) has left")
-        case .clientReturned: world.count(.takenFromBatch)
+        case .clientReturned: world.count(failover: .takenFromBatch)
         case .defined, .cancelled, .watermark, .restarted, .snapshot, .workerJoined, .workerLeft, .service,
             .undispatched, .mayHaveRun, .suspended, .knowsAllWorkers:
             return
         }
     }
 
-    func stored(snapshot: [[UInt8]]) {
-        let new = StoredState(snapshot)
-        let difference = new.difference(from: state) { id in
-            tasks[id].map { !$0.isIdempotent && !$0.mayBeHeld } ?? false
-        }
-        if let difference { world.expect(false, "a snapshot \(difference.what)", difference.task) }
-        state = new
-    }
-
     /// A worker was told that it need not repeat this outcome.
     func forgets(_ end: FailoverTask.End) {
         // A new leader ignores it, because only the previous one knew why it had the attempt stopped.
-        guard end.status != .cancelled, let stored = state[end.task] else { return }
+        guard end.status != .cancelled, end.status != .lost, tasks[end.task] != nil,
+            let stored = state[end.task]
+        else { return }
         world.expect(stored.end != nil, "a worker is told to forget an outcome that is not stored", end.task)
     }
 
@@ -64,7 +56,9 @@ extension FailoverAuditor {
             storedEpoch = entry.content.number(at: 0)
             world.expect(storedEpoch == world.redis.epoch, "a leader records the wrong epoch")
         case .workerJoined, .workerLeft, .knowsAllWorkers: return
-        case _: world.expect(false, "the store has an entry of an unknown session")
+        case _:
+            world.expect(
+                world.workload(of: entry.session) != nil, "the store has an entry of an unknown session")
         }
     }
 
@@ -84,7 +78,7 @@ extension FailoverAuditor {
         if client.job != nil, task.end != nil { return }
         // An attached task is no part of its client's batch.
         if task.original != nil, task.isReleased || client.saidGoodbye || client.wasLost { return }
-        world.count(.retentionEnded)
+        world.count(failover: .retentionEnded)
         world.expect(
             task.retainedAt != nil && task.end != nil, "a result is dropped without retention", task.id)
         let isRead = client.kind == .named && (task.isReleased || client.saidGoodbye)
@@ -101,7 +95,7 @@ extension FailoverAuditor {
             return world.expect(dropped == nil, "an accepted task of a job is dropped", dropped?.id)
         }
         let kept = client.tasks.first { $0.submittedIn != nil && !$0.isReleaseStored }
-        if kept != nil, client.mayBeForgotten { return world.count(.batchForgotten) }
+        if kept != nil, client.mayBeForgotten { return world.count(failover: .batchForgotten) }
         world.expect(
             kept == nil || client.batch == nil && client.saidGoodbye, "a session is dropped with its tasks",
             kept?.id)
@@ -119,7 +113,7 @@ extension FailoverAuditor {
         case (.value, _):
             let run = end.value.flatMap { runs[$0] }
             hasReason = run?.task === task
-            if task.client.job != nil, task.client.hasLeft { world.count(.jobOutlived) }
+            if task.client.job != nil, task.client.hasLeft { world.count(failover: .jobOutlived) }
             world.expect(
                 zip(task.inputs, run?.inputs ?? []).allSatisfy { input, value in
                     input.end?.value == value || isPartial && input.end == nil
@@ -128,14 +122,16 @@ extension FailoverAuditor {
             hasReason = task.inputs.contains { $0.end == nil ? isPartial : $0.end?.status != .value }
         case (.exception, _): hasReason = task.raises
         case (.cancelled, _):
-            world.count(.cancelled)
+            world.count(failover: .cancelled)
             hasReason = task.mayBeCancelled || task.client.job != nil && !task.mustRun
             if !task.mayBeStopped, task.client.job == nil { promiseNoStart(of: task) }
         case (.lost, .clientRequest):
             hasReason = task.mayBeCancelled && (world.options.faults != .none || !task.assignments.isEmpty)
         case (.lost, .notIdempotent):
-            world.count(.lostNotIdempotent)
+            world.count(failover: .lostNotIdempotent)
             hasReason = !task.isIdempotent && world.options.faults != .none
+        case (.lost, .executorCrashed), (.lost, .workerLost):
+            hasReason = world.options.faults != .none && (!task.isIdempotent || task.assignments.count > 1)
         case _: hasReason = false
         }
         world.expect(hasReason, "a task ends as \(end.status), \(end.reason), without a reason", task.id)
@@ -144,7 +140,9 @@ extension FailoverAuditor {
     /// Somebody is told that the task has not begun and never will.
     func promiseNoStart(of task: FailoverTask) {
         world.expect(task.starts == 0, "a task is cancelled before it began, and has run", task.id)
-        if task.isIdempotent, task.submittedIn ?? .max < world.redis.epoch { world.count(.restoredCancelled) }
+        if task.isIdempotent, task.submittedIn ?? .max < world.redis.epoch {
+            world.count(failover: .restoredCancelled)
+        }
         task.mustNotStart = true
     }
 
@@ -152,7 +150,7 @@ extension FailoverAuditor {
         let owner = original.client
         if end.status == .cancelled, tasks[end.task]?.mayBeCancelled == true { return }
         if let recorded = original.end, (recorded.status, recorded.value) == (end.status, end.value) {
-            return world.count(.attached)
+            return world.count(failover: .attached)
         }
         let mayBeGone =
             original.isReleaseStored || owner.mayBeForgotten || original.submittedIn == nil

@@ -40,6 +40,19 @@ enum Fault: UInt8, CaseIterable, BitwiseCopyable {
     // Other engines
     /// All workers of an engine are gone at once, or it loses all that it runs for some time.
     case engineLoss, engineFailure
+    // The faults from here on never occur by chance; see `ClusterSetting.waveFaults`.
+    /// A peer cannot connect for a while, and usually loses its session.
+    case workerCutOff, clientCutOff
+    /// A scheduler crashes, steps down, pauses or loses its store.
+    case leaderFailure, standbyFailure
+    case workerPause, executorKill, diskFailure
+
+    static let byChance = allCases.filter { $0.heavyPerMille > 0 }
+    static let ofFailovers: [Fault] =
+        Array(repeating: .leaderFailure, count: 10) + Array(repeating: .workerCutOff, count: 4) + [
+            .standbyFailure, .standbyFailure, .workerCrash, .workerCrash, .clientCutOff, .clientCutOff,
+            .clientCrash,
+        ]
 
     /// The probability in thousandths at the heavy level. For `injected` faults, it is their weight among
     /// these.
@@ -68,6 +81,9 @@ enum Fault: UInt8, CaseIterable, BitwiseCopyable {
         case .slowStore: 1_000
         case .schedulerCrash: 15
         case .engineLoss, .engineFailure, .sickWorker: 150
+        case .workerCutOff, .clientCutOff, .leaderFailure, .standbyFailure, .workerPause, .executorKill,
+            .diskFailure:
+            0
         }
     }
 
@@ -90,25 +106,27 @@ struct FaultPlan {
     private(set) var delayMax = Interval.zero
     private(set) var storeDelayMax = Interval.zero
     /// Whether all faults have been removed.
-    var isOver = false
+    var isOver = true
 
-    init(_ level: FaultLevel, nodes: Int, random: inout RandomNumbers) {
+    init() {}
+
+    init(_ options: SimulationOptions, among possible: [Fault], random: inout RandomNumbers) {
         let isHeavy: Bool
-        switch level {
+        switch options.faults {
         case .none: return
         case .light: isHeavy = false
         case .heavy: isHeavy = true
         }
-        for fault in Fault.allCases where random.happens(isHeavy ? 600 : 400) {
+        for fault in possible where random.happens(isHeavy ? 600 : 400) {
             let often = isHeavy ? fault.heavyPerMille : max(1, fault.heavyPerMille / 8)
             perMille[Int(fault.rawValue)] = often
         }
-        for fault in Fault.injected where has(fault) {
+        for fault in Fault.injected where everHad(fault) {
             let share = max(1, perMille[Int(fault.rawValue)] / 10)
             injected += [Fault](repeating: fault, count: share)
         }
         let pause = random.element(of: [30, 300, 3_000]) * (isHeavy ? 1 : 4)
-        injectionInterval = .microseconds(Int64(pause * 1_000 / max(1, nodes / 8)))
+        injectionInterval = .microseconds(Int64(pause * 1_000 / max(1, options.nodes / 8)))
         delayMax = .milliseconds(random.element(of: isHeavy ? [5, 300, 3_000] : [5, 100]))
         storeDelayMax = .milliseconds(random.element(of: isHeavy ? [2, 50, 2_000] : [2, 50]))
     }

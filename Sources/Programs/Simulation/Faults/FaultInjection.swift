@@ -1,130 +1,123 @@
 // Injects faults into nodes and their connections.
 
 import TaskModel
+import WorkerServer
 
 extension World {
-    func injectFault() {
-        guard let fault = nextFault() else { return }
-        let peer = 1 + random.below(workers.count + clients.count)
-        switch fault {
-        case .partition: partition(peer, fault, toScheduler: true, toPeer: true)
-        case .oneWayPartition:
-            let toScheduler = random.happens(500)
-            partition(peer, fault, toScheduler: toScheduler, toPeer: !toScheduler)
-        case .connectionCut: cut(peer)
-        case .outage:
-            let length =
-                !setting.theme.isDense
-                ? random.interval(.seconds(1), random.element(of: [.seconds(10), .seconds(200)]))
-                : someDuration()
-            coverage.count(fault)
-            note(nil) { "for \(milliseconds(length)) ms nobody can connect" }
-            for index in 1...(workers.count + clients.count) { network.refuse(index, until: now + length) }
-        case .workerCrash: crashWorker()
-        case .sickWorker: sickenWorker()
-        case .engineLoss: loseEngine()
-        case .engineFailure: breakEngine()
-        case .clientCrash:
-            coverage.count(fault)
-            let client = random.element(of: clients)
-            note(nil, at: client.index) { "client \(client.index) crashes" }
-            client.crash()
-        case .longPause:
-            coverage.count(fault)
-            let index = random.below(1 + workers.count + clients.count)
-            let length = someDuration()
-            note(nil, at: index) { "node \(index) stands still for \(milliseconds(length)) ms" }
-            node(index).pause(until: now + length)
-        case .pauseWithExecutors:
-            coverage.count(fault)
-            pause(random.element(of: workers), for: someDuration())
-        case .pauseOfAll:
-            coverage.count(fault)
-            let length = someDuration()
-            for index in 0...(workers.count + clients.count) where worker(index) == nil {
-                node(index).pause(until: now + length)
+    /// Whether this fault occurs now. If so, it is counted.
+    func faultOccurs(_ fault: Fault) -> Bool {
+        guard random.happens(faults.share(fault)) else { return false }
+        coverage.count(fault)
+        return true
+    }
+
+    func planWaveFaults() {
+        guard options.faults != .none, !setting.waveFaults.isEmpty else { return }
+        if options.faults == .heavy { aftershocks = random.below(4) }
+        for _ in 0..<(options.faults == .light ? 1 : random.number(1...3 + workloads.count)) {
+            plan(within: setting.waveLength) { [unowned self] in
+                // Faults at random times seldom meet requests that are on their way.
+                for workload in workloads { workload.addWork() }
+                inject(random.element(of: setting.waveFaults), within: setting.roundTrip)
             }
-            for worker in workers { pause(worker, for: length) }
-        case .executorPause:
-            let worker = random.element(of: workers)
-            guard worker.isRunning, let place = worker.busyPlace else { return }
-            coverage.count(fault)
-            let length = someDuration()
-            note(nil, at: worker.index) { "executor \(place) stands still for \(milliseconds(length)) ms" }
-            worker.executors[place].pause(until: now + length)
+        }
+    }
+
+    func inject(_ fault: Fault, within time: Interval) {
+        plan(within: time) { [unowned self] in inject(fault) }
+    }
+
+    func inject(_ fault: Fault) {
+        guard !faults.isOver else { return }
+        let length = upTo(random.element(of: setting.disturbances))
+        let client = clients.isEmpty ? nil : random.element(of: clients)
+        switch fault {
+        case .partition, .oneWayPartition:
+            let (peer, isOneWay, isUp) = (random.element(of: peers), fault != .partition, random.happens(500))
+            note("\(fault) of \(peer.name) for \(length.inMilliseconds) ms")
+            if !isOneWay || isUp { peer.muteUntil = max(peer.muteUntil, now + length) }
+            if !isOneWay || !isUp { peer.deafUntil = max(peer.deafUntil, now + length) }
+        case .connectionCut:
+            let peer = random.element(of: peers)
+            note("the connection of \(peer.name) is cut")
+            // Sometimes the peer is told, and sometimes it has to find out itself.
+            peer.connection?.close(tellingAfter: random.happens(700) ? upTo(.seconds(1)) : nil)
+        case .outage:
+            let length = length * random.element(of: [1, 6])
+            note("for \(length.inMilliseconds) ms nobody can connect")
+            outageUntil = max(outageUntil, now + length)
+            for peer in peers { peer.connection?.close() }
+        case .clientCrash: client?.crash()
+        case .clientCutOff: client?.cutOff(for: length)
+        case .longPause: random.element(of: nodes).pause(for: length)
+        case .pauseOfAll:
+            for node in nodes { node.pause(for: length) }
+            for executor in workers.flatMap(\.executors) { executor.pause(for: length) }
         case .slowNode:
-            coverage.count(fault)
-            let index = random.below(1 + workers.count + clients.count)
-            node(index).slowness = Int64(random.element(of: [1, 10, 100]))
-            note(nil, at: index) { "node \(index) is \(node(index).slowness) times slower" }
-        case .executorBroken, .memoryExceeded:
+            let node = random.element(of: nodes)
+            node.slowness = random.element(of: [1, 10, 100])
+            note("\(node.name) is \(node.slowness) times slower")
+        case .leaderFailure: leader?.fail()
+        case .standbyFailure: random.element(of: schedulers).fail()
+        case .diskFailure:
+            random.element(of: schedulers.compactMap(\.store) + workers.compactMap(\.store)).disk.fail()
+        case _:
+            // An embedded worker only fails with its scheduler.
             let worker = random.element(of: workers)
-            guard worker.isRunning, let place = worker.busyPlace else { return }
-            coverage.count(fault)
-            note(nil, at: worker.index) { "\(fault) at worker \(worker.index)" }
-            worker.injectFault(isMemory: fault == .memoryExceeded, at: place)
-        case .loss, .delay, .reordering, .duplication, .clockSkew, .executorCrash, .executorHang,
-            .executorUnfit,
-            .executorStartFailure, .initializerCrash, .initializerHang, .poisonTask, .slowDeath,
-            .poisonForWorkers, .repeatedReport,
-            .slowStore, .schedulerCrash:
-            preconditionFailure("not a fault of a node")
+            guard worker.isRunning, !worker.offer.isEmbedded, inject(fault, at: worker, for: length) else {
+                return
+            }
         }
+        coverage.count(fault)
     }
 
-    private func pause(_ worker: WorkerNode, for length: Interval) {
-        note(nil, at: worker.index) {
-            "worker \(worker.index) and its executors stand still for \(milliseconds(length)) ms"
+    /// Returns false if the worker is in no state for this fault.
+    private func inject(_ fault: Fault, at worker: WorkerNode, for length: Interval) -> Bool {
+        switch fault {
+        case .workerCrash: worker.crash()
+        case .workerCutOff:
+            worker.cutOff(for: length)
+            if setting.durability == .redis, random.happens(500) {
+                inject(.leaderFailure, within: setting.waveLength)
+            }
+        case .workerPause: worker.pause(for: length)
+        case .pauseWithExecutors:
+            worker.pause(for: length)
+            for executor in worker.executors { executor.pause(for: length) }
+        case .sickWorker:
+            guard worker.loop?.isServing == true, worker.offer.engine == 0 else { return false }
+            note("for \(length.inMilliseconds) ms, \(worker.name) has no executors")
+            worker.sickUntil = max(worker.sickUntil, now + length)
+            for executor in worker.executors where executor.phase == .ready && !executor.exceedsMemory {
+                executor.die()
+            }
+        case .executorPause, .executorBroken, .executorKill, .memoryExceeded:
+            let busy = worker.executors.filter(\.isBusy)
+            guard !busy.isEmpty else { return false }
+            let executor = random.element(of: busy)
+            note("\(fault) at \(executor.name)")
+            switch fault {
+            case .executorPause: executor.pause(for: length)
+            case .executorBroken: executor.breakProtocol()
+            case .executorKill: executor.die()
+            case _: executor.exceedMemory()
+            }
+        case _: preconditionFailure("\(fault) is no fault of a node")
         }
-        worker.pause(until: now + length)
-        for executor in worker.executors { executor.pause(until: now + length) }
+        return true
     }
 
-    private func milliseconds(_ interval: Interval) -> Int64 { interval.nanoseconds / 1_000_000 }
-
-    /// From a barely noticeable duration to one that exceeds most leases.
-    private func someDuration() -> Interval {
-        let longest: Interval = random.element(
-            of: setting.theme.disturbance ?? [.milliseconds(50), .seconds(2), .seconds(9), .seconds(30)])
-        return random.interval(.milliseconds(1), longest)
-    }
-
-    private func partition(_ peer: Int, _ fault: Fault, toScheduler: Bool, toPeer: Bool) {
-        let length = someDuration()
-        note(nil, at: peer) { "\(fault) of node \(peer) for \(length.nanoseconds / 1_000_000) ms" }
-        network.partition(peer, toScheduler: toScheduler, toPeer: toPeer, until: now + length)
-    }
-
-    func connection(of peer: Int) -> Int? {
-        worker(peer)?.connection ?? (isWorker(peer) ? nil : client(peer).connection)
-    }
-
-    private func cut(_ peer: Int) {
-        guard let connection = connection(of: peer) else { return }
-        coverage.count(.connectionCut)
-        note(nil, at: peer) { "the connection of node \(peer) is cut" }
-        network.close(connection)
-        // Sometimes the peer is told, and sometimes it has to find out itself.
-        guard random.happens(700) else { return }
-        queue.plan(.connectionLost(connection: connection), at: now + random.interval(.zero, .seconds(1)))
-    }
-
-    private func sickenWorker() {
-        let (worker, length) = (random.element(of: workers), someDuration())
-        guard case .serving = worker.stage, worker.offer.engine == 0 else { return }
-        coverage.count(.sickWorker)
-        note(nil, at: worker.index) {
-            "for \(milliseconds(length)) ms, worker \(worker.index) has no executors"
+    /// A scheduler has got the lease.
+    func tookOver() {
+        guard redis.epoch > 1, !faults.isOver else { return }
+        count(failover: .takeover)
+        plan(within: setting.waveLength) { [unowned self] in
+            for workload in workloads where !faults.isOver { workload.addWork() }
         }
-        worker.sickUntil = max(worker.sickUntil, now + length)
-        for executor in worker.executors where executor.phase == .ready { executor.die() }
-    }
-
-    private func crashWorker() {
-        let worker = random.element(of: workers)
-        guard worker.isRunning else { return }
-        coverage.count(.workerCrash)
-        note(nil, at: worker.index) { "worker \(worker.index) crashes" }
-        worker.crash()
+        guard aftershocks > 0 else { return }
+        aftershocks -= 1
+        count(failover: .takeoverOfTakeover)
+        inject(
+            .leaderFailure, within: random.element(of: [.milliseconds(400), setting.waveLength, .seconds(6)]))
     }
 }

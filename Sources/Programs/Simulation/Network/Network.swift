@@ -1,103 +1,115 @@
+import SessionTransport
 import TaskModel
+import Wire
+import ZeroMQ
 
-/// The connections between the scheduler and its peers, and all faults that affect frames.
-final class Network {
-    struct Connection {
-        let node: Int
-        /// False after the peer has closed the connection, or a fault has interrupted it.
-        var isOpen = true
-        /// The last arrival in each direction. A connection preserves the order of frames, unless a fault
-        /// reorders them.
-        var lastToScheduler = Instant.origin
-        var lastToPeer = Instant.origin
+/// A frame on the simulated network. Its attachments are shared, not copied.
+struct Frame {
+    let bytes: [UInt8]
+    let attachments: [MessagePart]
+
+    var isHandshake: Bool { bytes.first == 0 }
+
+    func handshake() throws -> Handshake {
+        try Message(copying: bytes).withBytes { try Handshake(decoding: $0) }
     }
 
-    private unowned let world: World
-    private(set) var connections: [Connection] = []
-    /// Until when frames from a node to the scheduler are lost, and until when those in the other direction
-    /// are.
-    private var blockedToScheduler: [Instant]
-    private var blockedToPeer: [Instant]
-    /// Until when connections of a node are refused.
-    private var refusedUntil: [Instant]
-
-    init(world: World, nodes: Int) {
-        self.world = world
-        blockedToScheduler = [Instant](repeating: .origin, count: nodes)
-        blockedToPeer = [Instant](repeating: .origin, count: nodes)
-        refusedUntil = blockedToPeer
+    func received() throws -> ReceivedFrame {
+        let message = Message(copying: bytes)
+        let header = try message.withBytes { try FrameHeader(decoding: $0) }
+        return ReceivedFrame(header: header, frame: message, attachments: attachments)
     }
 
-    func open(by node: Int) -> Int {
-        connections.append(Connection(node: node))
-        if refusedUntil[node] > world.now { lose(connections.count - 1) }
-        return connections.count - 1
+    func raw(from peer: UInt32?) -> RawFrame {
+        RawFrame(Message(copying: bytes), attachments: attachments, peer: peer)
     }
+}
 
-    /// Closes a connection and tells the peer immediately.
-    private func lose(_ connection: Int) {
-        close(connection)
-        world.queue.plan(.connectionLost(connection: connection), at: world.now + .microseconds(200))
-    }
+/// A connection from a worker or client to one process of a scheduler, with all faults that affect frames.
+/// The peer's production `Connector` uses it as its channel.
+final class Connection: SimulatedConnection {
+    unowned let peer: Peer
+    unowned let scheduler: SchedulerNode
+    /// The number by which the scheduler knows it.
+    private(set) var number: UInt32 = .max
+    /// False after the peer has closed the connection, or a fault has interrupted it.
+    private(set) var isOpen = true
+    private var isPeerTold = false
+    private var inbox: ArraySlice<Frame> = []
+    /// The last arrival in each direction. Frames keep their order, unless a fault reorders them.
+    private var lastToScheduler = Instant.origin
+    private var lastToPeer = Instant.origin
 
-    func isOpen(_ connection: Int) -> Bool { connections[connection].isOpen }
+    private var world: World { peer.world }
 
-    func close(_ connection: Int) { connections[connection].isOpen = false }
-
-    // MARK: Faults
-
-    func partition(_ node: Int, toScheduler: Bool, toPeer: Bool, until instant: Instant) {
-        if toScheduler { blockedToScheduler[node] = max(blockedToScheduler[node], instant) }
-        if toPeer { blockedToPeer[node] = max(blockedToPeer[node], instant) }
-    }
-
-    func refuse(_ node: Int, until instant: Instant) {
-        refusedUntil[node] = max(refusedUntil[node], instant)
-        if let connection = world.connection(of: node) { lose(connection) }
-    }
-
-    func heal() {
-        for node in blockedToScheduler.indices {
-            blockedToScheduler[node] = .origin
-            blockedToPeer[node] = .origin
-            refusedUntil[node] = .origin
-        }
-    }
-
-    // MARK: Sending
-
-    /// Returns false if the sender knows that the connection is closed.
-    @discardableResult func send(_ frame: Frame, over connection: Int, toScheduler: Bool) -> Bool {
-        guard connections[connection].isOpen else {
-            // The scheduler reads what the peer wrote last before it notices that the connection is closed.
-            return !toScheduler && connections[connection].lastToScheduler + .milliseconds(1) >= world.now
-        }
-        let node = connections[connection].node
-        let blockedUntil = toScheduler ? blockedToScheduler[node] : blockedToPeer[node]
-        if blockedUntil > world.now {
-            let isOneWay = min(blockedToScheduler[node], blockedToPeer[node]) <= world.now
-            world.coverage.count(isOneWay ? .oneWayPartition : .partition)
-            return true
-        }
-        if faultOccurs(.loss) { return true }
-        var arrival = world.now + world.random.interval(.microseconds(40), .microseconds(400))
-        if faultOccurs(.delay) { arrival = arrival + world.random.interval(.zero, world.faults.delayMax) }
-        if faultOccurs(.reordering) {
-            arrival = arrival + world.random.interval(.zero, .milliseconds(4))
-        } else if toScheduler {
-            arrival = max(arrival, connections[connection].lastToScheduler)
-            connections[connection].lastToScheduler = arrival
+    init(from peer: Peer, to scheduler: SchedulerNode) {
+        self.peer = peer
+        self.scheduler = scheduler
+        let refusal = max(peer.refusedUntil, world.outageUntil, scheduler.downUntil) - world.now
+        if refusal <= .zero {
+            number = scheduler.accept(self)
+        } else if world.setting.durability == .none || world.random.happens(300) {
+            close()
         } else {
-            arrival = max(arrival, connections[connection].lastToPeer)
-            connections[connection].lastToPeer = arrival
+            // The quick search for a leader would otherwise use up the events of a run.
+            close(tellingAfter: min(refusal, world.setting.schedulers > 1 ? .milliseconds(200) : .seconds(1)))
         }
-        world.queue.plan(.arrival(frame, connection: connection, toScheduler: toScheduler), at: arrival)
-        if !frame.isHandshake, faultOccurs(.duplication) {
-            let again = arrival + world.random.interval(.zero, .milliseconds(20))
-            world.queue.plan(.arrival(frame, connection: connection, toScheduler: toScheduler), at: again)
-        }
-        return true
     }
 
-    private func faultOccurs(_ fault: Fault) -> Bool { world.faultOccurs(fault) }
+    /// - Parameter delay: nil if the peer has to find out itself.
+    func close(tellingAfter delay: Interval? = .microseconds(200)) {
+        isOpen = false
+        guard let delay, peer.connection === self || number == .max else { return }
+        world.plan(after: delay) { [self] in
+            isPeerTold = true
+            if peer.connection === self { peer.wake() }
+        }
+    }
+
+    /// The scheduler reads what the peer wrote last before it notices that the connection is closed.
+    var seemsOpenToScheduler: Bool {
+        isOpen || lastToScheduler + world.setting.turnDelayMax + .milliseconds(1) >= world.now
+    }
+
+    func transmit(_ frame: Frame, toScheduler: Bool) {
+        guard isOpen, (toScheduler ? peer.muteUntil : peer.deafUntil) <= world.now, !world.faultOccurs(.loss)
+        else { return }
+        var arrival = world.now + world.draw(world.setting.latency)
+        if world.faultOccurs(.delay) { arrival = arrival + world.upTo(world.faults.delayMax) }
+        if world.faultOccurs(.reordering) {
+            arrival = arrival + world.upTo(.milliseconds(4))
+        } else if toScheduler {
+            arrival = max(arrival, lastToScheduler)
+            lastToScheduler = arrival
+        } else {
+            arrival = max(arrival, lastToPeer)
+            lastToPeer = arrival
+        }
+        let arrive = { [self] in
+            if toScheduler { return scheduler.arrive(frame, over: self) }
+            guard peer.connection === self, !isPeerTold else { return }
+            inbox.append(frame)
+            peer.wake()
+        }
+        world.plan(at: arrival, arrive)
+        // The size of a handshake depends on the name of the machine.
+        guard !frame.isHandshake else { return }
+        world.hash.add(UInt64(frame.bytes.count))
+        if world.faultOccurs(.duplication) { world.plan(at: arrival + world.upTo(.milliseconds(20)), arrive) }
+    }
+
+    // MARK: The peer's channel
+
+    var descriptor: Int32 { -1 }
+    var hasInput: Bool { !inbox.isEmpty || isPeerTold }
+    var isOver: Bool { isPeerTold && inbox.isEmpty }
+
+    func receive() -> RawFrame? { inbox.popFirst()?.raw(from: nil) }
+
+    func send(_ frame: borrowing Message, _ attachments: [MessagePart], to peer: UInt32?) -> Socket.Sent {
+        transmit(Frame(bytes: frame.bytes, attachments: attachments), toScheduler: true)
+        return .sent
+    }
+
+    func endTurn(now: Instant) {}
 }

@@ -13,23 +13,36 @@ final class AuditedStore {
     /// Whether its disk has ever taken nothing.
     private(set) var wasStuck = false
 
-    private unowned let world: ObjectWorld
+    weak var owner: Node?
+    private unowned let auditor: ObjectAuditor
+    private var world: World { auditor.world }
+    private var freeBytesBeforeTurn = 0
     /// The objects of the transfers that it serves.
     private var uploads: [UInt64: ObjectID] = [:]
     private var present: Set<ObjectID> = []
     private var fetched: Set<ObjectID> = []
+    /// The objects that it has made or stored, and has not dropped or been told to free, in any session.
+    var copies: Set<ObjectID> = []
+    private var givenUp: Set<ObjectID> = []
 
-    init(_ settings: StoreSettings, isSafe: Bool, cachesCopies: Bool, world: ObjectWorld) {
-        self.world = world
+    init(_ settings: StoreSettings, isSafe: Bool, cachesCopies: Bool, auditor: ObjectAuditor) {
+        self.auditor = auditor
         self.isSafe = isSafe
-        disk = SimulatedDisk(bytesMax: settings.spillMax, isSafe: isSafe, world: world)
-        do {
-            local = try LocalStore(settings, cachesCopies: cachesCopies, disk: disk)
-        } catch {
-            preconditionFailure("a simulated store cannot be made: \(error)")
+        let disk = SimulatedDisk(
+            bytesMax: settings.spillMax, delayMax: auditor.setting.diskDelayMax, world: auditor.world)
+        self.disk = disk
+        local = made { try LocalStore(settings, cachesCopies: cachesCopies, disk: disk, isSimulated: true) }
+        disk.onDamage = { [unowned auditor] in auditor.noteDamage(to: $0, inSafeStore: isSafe) }
+        disk.onResult = { [unowned self] in
+            local.noteInput()
+            owner?.wake()
         }
-        // Only the scheduler's store caches nothing.
-        if !cachesCopies, world.setting.hasTickets { local.chunkAddress = .tcp(host: "scheduler", port: 0) }
+    }
+
+    /// Its process has ended.
+    func end() {
+        disk.heal()
+        disk.onResult = {}
     }
 
     func noteTrouble() { wasStuck = wasStuck || local.isInTrouble }
@@ -38,84 +51,88 @@ final class AuditedStore {
 
     /// Only results may take a store beyond its bound, and they are not added in a turn. The exceptions are
     /// uploads, and one claim while the disk takes nothing.
-    func turn() {
+    func beginTurn() {
         for id in uploads.values { evictions.wanted(id) }
         evictions.beginTurn(isInMemory: local.isInMemory)
-        let before = local.freeBytes
-        local.turn(now: world.now)
+        freeBytesBeforeTurn = local.freeBytes
+    }
+
+    func endTurn() {
         noteTrouble()
-        let excess = min(before, 0) - local.freeBytes
+        let excess = min(freeBytesBeforeTurn, 0) - local.freeBytes
         guard excess > 0 else { return }
-        world.count(.boundExceeded)
-        let uploaded = uploads.values.reduce(0) { $0 + (world.auditor.sizes[$1] ?? 0) }
-        let isStuck = !local.report.trouble.isEmpty || world.hasDiskFailed
-        world.expect(
+        world.count(object: .boundExceeded)
+        let uploaded = uploads.values.reduce(0) { $0 + (auditor.sizes[$1] ?? 0) }
+        let isStuck = !local.report.trouble.isEmpty || disk.hasFailed
+        auditor.expect(
             excess <= uploaded + (isStuck ? local.settings.memoryMax : 0),
             "a store grants \(excess) bytes beyond its bound: \(local.report)")
     }
 
     /// Call it when the outputs of the turn have been taken.
     func checkEvictions() {
-        let broken = evictions.endTurn(isInMemory: local.isInMemory, isFreed: world.auditor.isFreed)
-        if let broken { world.expect(false, broken) }
+        let broken = evictions.endTurn(isInMemory: local.isInMemory, isFreed: auditor.isFreed)
+        if let broken { auditor.expect(false, broken) }
     }
 
     func willTake(_ message: StoreMessage) {
+        if case .command(.free(let id)) = message, copies.remove(id) != nil { givenUp.insert(id) }
         if case .command(.close(let number)) = message, let id = uploads.removeValue(forKey: number) {
             evictions.wanted(id)
         }
         guard case .command(.serve(let transfer)) = message else { return }
         uploads[transfer.number] = transfer.object
         let count = uploads.keys.count { !Transfer.isOfClient($0) }
-        world.expect(count <= Limits.uploadsPerStoreMax, "a store serves \(count) other stores")
+        auditor.expect(count <= Limits.uploadsPerStoreMax, "a store serves \(count) other stores")
     }
 
     func sends(_ message: StoreMessage) {
         guard case .notice(let notice) = message else { return }
         switch notice {
         case .requested(let id):
-            world.expect(!present.contains(id), "a store fetches \(id), which it has", id.task)
+            givenUp.remove(id)
+            auditor.expect(!present.contains(id), "a store fetches \(id), which it has", id.task)
         case .dropped(let id):
             present.remove(id)
+            copies.remove(id)
             evictions.dropped(id)
         case .stored(let id, let isKept):
             present.insert(id)
+            copies.insert(id)
             evictions.stored(id, isKept: isKept)
-            world.expect(has(id) || !isKept || world.auditor.isFreed(id), "\(id) is not stored", id.task)
+            auditor.expect(has(id) || !isKept || auditor.isFreed(id), "\(id) is not stored", id.task)
             guard !isKept, !fetched.insert(id).inserted else { return }
-            world.count(.fetchedAgain)
-            world.expect(
-                local.settings.memoryMax < ObjectSetting.ampleBytes || world.auditor.isFreed(id),
+            world.count(object: .fetchedAgain)
+            auditor.expect(
+                local.settings.memoryMax < ObjectSetting.ampleBytes || auditor.isFreed(id),
                 "a store with ample room fetches \(id) twice", id.task)
         }
     }
 
-    func expel() {
-        local.expel(now: world.now)
-        forgetSession()
+    /// Call it when the worker has announced its copies to a new scheduler.
+    func checkAnnouncement() {
+        auditor.expect(
+            !copies.subtracting(present).contains(where: has), "a store does not announce a copy that it has")
+        auditor.expect(present.isDisjoint(with: givenUp), "a store announces a copy that it was told to free")
     }
 
-    func announceCopies() {
-        local.announceCopies(now: world.now)
-        forgetSession()
-    }
-
-    private func forgetSession() {
+    func forgetSession() {
         (uploads, present, fetched, evictions) = ([:], [], [], EvictionOrder())
     }
 
     func checkAtRest() {
-        let bytes = world.auditor.sizes.reduce(0) { $0 + (local.isInMemory($1.key) ? $1.value : 0) }
+        let bytes = auditor.sizes.reduce(0) { $0 + (local.isInMemory($1.key) ? $1.value : 0) }
         let report = local.report
-        world.expect(bytes == report.memoryBytes, "a store at rest holds \(bytes) bytes, and says \(report)")
-        world.expect(
+        auditor.expect(
+            bytes == report.memoryBytes, "a store at rest holds \(bytes) bytes, and says \(report)")
+        auditor.expect(
             bytes <= report.memoryMax || !report.trouble.isEmpty, "a store rests beyond its bound: \(report)")
     }
 
-    func checkEmpty() {
+    var leftovers: String? {
         let report = local.report
-        world.expect(
-            report.objects + report.memoryBytes + report.spilledBytes + report.waiting + report.transfers == 0
-                && disk.contents.isEmpty, "a store is not empty in the end: \(report)")
+        let count =
+            report.objects + report.memoryBytes + report.spilledBytes + report.waiting + report.transfers
+        return count == 0 && disk.contents.isEmpty ? nil : "a store is not empty: \(report)"
     }
 }

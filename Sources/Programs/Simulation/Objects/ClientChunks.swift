@@ -7,11 +7,8 @@ import ZeroMQ
 
 /// The transfers of one link of a client; see "Transfers of clients" in docs/internals/wire-protocol.md.
 final class ClientChunks {
-    /// Called with the sequence of a task whose transfer is not complete.
-    var onProgress: (UInt64) -> Void = { _ in }
-
-    private unowned let world: ObjectWorld
-    private let line: Line
+    private unowned let client: ObjectClient
+    private let epoch: UInt64?
     private var uploads: [UInt64: StoredValue] = [:]
     private var downloads: [UInt64: (sizes: [Int], parts: [[UInt8]])] = [:]
     /// The number of the ticket with which each value is being fetched.
@@ -21,22 +18,24 @@ final class ClientChunks {
     private var unanswered: [UInt64]?
     private var stalledInWave = -1
 
-    init(over line: Line, world: ObjectWorld) {
-        self.line = line
-        self.world = world
+    init(of client: ObjectClient) {
+        self.client = client
+        epoch = client.welcome?.epoch.rawValue
     }
 
+    private var world: World { client.world }
+    private var isOpen: Bool { client.chunks === self && client.welcome != nil }
     var isEmpty: Bool { uploads.isEmpty && downloads.isEmpty }
 
-    /// Writes the sizes in place of a payload, and keeps that until it has been read.
-    func announce(_ payload: StoredValue, of sequence: UInt64, over link: OutgoingLink) {
+    /// Returns the sizes that stand for a payload, and keeps that until it has been read.
+    func announce(_ payload: StoredValue, of sequence: UInt64) -> StoredValue {
         uploads[sequence] = payload
         var sizes = ByteWriter()
         sizes.partSizes(payload.layout.sizes)
-        link.writer.inlinePayload(payload.codec, sizes.bytes)
+        return StoredValue(codec: payload.codec, inline: sizes.bytes, attachments: [])
     }
 
-    func take(_ received: LineRecord) throws {
+    func take(_ received: ReceivedRecord) throws {
         switch try received.read({ body, _ in try ClientTransfer(decoding: &body) }) {
         case .offer(let sequence, let sizes):
             downloads[sequence] = (sizes, sizes.map { _ in [] })
@@ -45,7 +44,7 @@ final class ClientChunks {
             try keep(chunk, received.frame.share(part: 1 + received.record.firstAttachment).message.bytes)
         case .read(let chunk): try answer(read: chunk)
         case .ended(let sequence):
-            if downloads.removeValue(forKey: sequence) != nil { world.count(.deliveryAbandoned) }
+            if downloads.removeValue(forKey: sequence) != nil { world.count(object: .deliveryAbandoned) }
             (uploads[sequence], tickets[sequence]) = (nil, nil)
         case .ticket(let ticket): use(ticket, fetched: 0)
         case .received, .ticketEnded: throw WireError("the scheduler answers a chunk")
@@ -57,7 +56,7 @@ final class ClientChunks {
         guard let (sizes, parts) = downloads.removeValue(forKey: sequence), parts.map(\.count) == sizes else {
             throw WireError("the outcome of task \(sequence) comes before all its chunks")
         }
-        world.count(.deliveredInChunks)
+        world.count(object: .deliveredInChunks)
         return StoredValue(codec: codec, inline: parts.reduce([], +), attachments: [])
     }
 
@@ -68,7 +67,7 @@ final class ClientChunks {
         else { throw WireError("\(chunk) is not the next one of an offer") }
         downloads[chunk.sequence]?.parts[chunk.part] += bytes
         if unanswered?.append(chunk.number) == nil { write(.received(number: chunk.number)) }
-        onProgress(chunk.sequence)
+        client.interrupt(chunk.sequence)
     }
 
     private func answer(read chunk: ClientTransfer.Chunk) throws {
@@ -76,8 +75,8 @@ final class ClientChunks {
         guard chunk.number == lastRead, let payload = uploads[chunk.sequence] else {
             throw WireError("\(chunk) is read out of order, or after the end of its upload")
         }
-        world.count(.chunkUploaded)
-        onProgress(chunk.sequence)
+        world.count(object: .chunkUploaded)
+        client.interrupt(chunk.sequence)
         write(.chunk(chunk), payload.copy(chunk.range, ofPart: chunk.part))
     }
 
@@ -89,10 +88,10 @@ final class ClientChunks {
         tickets[ticket.sequence] = ticket.number
         let stalls = stalledInWave < world.wave && world.random.happens(100)
         if stalls { stalledInWave = world.wave }
-        world.plan(after: stalls ? Limits.deliveryPatience * 2 : world.linkDelay()) { [self] in
-            guard tickets[ticket.sequence] == ticket.number, line.receiver != nil else { return }
+        world.plan(after: stalls ? Limits.deliveryPatience * 2 : world.draw(world.setting.latency)) {
+            [self] in
+            guard tickets[ticket.sequence] == ticket.number, isOpen else { return }
             world.attempt { try fetchChunk(with: ticket, fetched: fetched) }
-            if line.receiver != nil { line.flush() }
         }
     }
 
@@ -100,26 +99,26 @@ final class ClientChunks {
         guard let (sizes, parts) = downloads[ticket.sequence] else {
             throw WireError("a ticket without an offer")
         }
-        var next = ChunkCursor(sizes: sizes, chunkBytes: world.setting.chunkBytes)
+        var next = ChunkCursor(sizes: sizes, chunkBytes: client.setting.chunkBytes)
         try next.advance(bytes: parts.reduce(0) { $0 + $1.count })
         if next.isAtEnd {
-            world.count(ticket.host.isEmpty ? .fetchedAtScheduler : .fetchedAtWorker)
+            world.count(object: ticket.host.isEmpty ? .fetchedAtScheduler : .fetchedAtWorker)
             return end(ticket, fetched, failure: "")
         }
         let worker = world.workers.first { $0.life == ticket.port && !$0.isGone }
-        let store = ticket.host.isEmpty ? world.scheduler.store : worker?.store
+        let store = ticket.host.isEmpty ? world.leader?.store : worker?.store
         // A new leader uses the same numbers again, but with other keys.
-        guard line.epoch == world.scheduler.epoch, let served = store?.local.offeredParts(of: ticket.number)
+        guard epoch == world.epoch, let served = store?.local.offeredParts(of: ticket.number)
         else {
-            world.count(.ticketWithdrawn)
+            world.count(object: .ticketWithdrawn)
             return end(ticket, fetched, failure: "closed")
         }
         if world.random.happens(50) {
-            world.count(.ticketFailed)
+            world.count(object: .ticketFailed)
             return end(ticket, fetched, failure: "cut")
         }
         downloads[ticket.sequence]?.parts[next.part] += served[next.part].message.bytes[next.range]
-        onProgress(ticket.sequence)
+        client.interrupt(ticket.sequence)
         use(ticket, fetched: fetched + next.range.count)
     }
 
@@ -131,16 +130,18 @@ final class ClientChunks {
     /// Answers no chunks for so long that the scheduler may need the room of their values.
     private func stall() {
         guard unanswered == nil else { return }
-        world.count(.clientStalled)
+        world.count(object: .clientStalled)
         (unanswered, stalledInWave) = ([], world.wave)
         world.plan(after: Limits.deliveryPatience * 2) { [self] in
             for number in unanswered.take() ?? [] { write(.received(number: number)) }
-            if line.receiver != nil { line.flush() }
         }
     }
 
     private func write(_ transfer: ClientTransfer, _ bytes: [UInt8]? = nil) {
-        line.link.write(transfer, bytes)
-        line.endRecord()
+        guard isOpen else { return }
+        client.write(.transfer) {
+            transfer.encode(into: &$0.writer)
+            if let bytes { $0.attach(bytes) }
+        }
     }
 }

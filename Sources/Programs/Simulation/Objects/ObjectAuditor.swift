@@ -11,7 +11,7 @@ import Wire
 
 final class ObjectAuditor {
     /// An attempt in one process of a worker. A new leader may use its id again.
-    struct Run: Hashable {
+    struct Execution: Hashable {
         let attempt: AttemptID
         let life: Int
     }
@@ -23,7 +23,9 @@ final class ObjectAuditor {
         case oversized(ObjectTask, bytes: Int)
     }
 
-    unowned let world: ObjectWorld
+    unowned let world: World
+    let setting: ObjectSetting
+    private let isAlone: Bool
     private(set) var tasks: [TaskID: ObjectTask] = [:]
     private(set) var ordered: [ObjectTask] = []
     private var byLabel: [Int: ObjectTask] = [:]
@@ -31,11 +33,15 @@ final class ObjectAuditor {
     /// The tasks whose values are computed again, by the id of the recomputation.
     var originals: [TaskID: ObjectTask] = [:]
     var sizes: [ObjectID: Int] = [:]
-    private var results: [Run: Result] = [:]
+    private var results: [Execution: Result] = [:]
     /// The process on which the present leader counts for each attempt.
     var runners: [AttemptID: Int] = [:]
     var turn = 0
-    var retractions = 0
+    /// What the scheduler has done in a second turn.
+    private var secondTurn = (records: 0, retractions: 0)
+    /// The lives of the workers for which the present leader has to wait, and which return well within the
+    /// lease.
+    var punctual: Set<Int> = []
     /// The session whose record the scheduler takes.
     private(set) var sender = SessionID.scheduler
     /// Whether the lineage has had no room at any time in this turn.
@@ -67,13 +73,28 @@ final class ObjectAuditor {
     var isConversionLost = false
     private var freed: Set<ObjectID> = []
     /// For an attempt of a chain, the one whose value it got.
-    private var predecessors: [Run: Run] = [:]
-    private var lastRuns: [TaskID: (run: Run, line: Line)] = [:]
+    private var predecessors: [Execution: Execution] = [:]
+    private var lastRuns: [TaskID: (run: Execution, session: WorkerSession)] = [:]
     private var assigned: [TaskID: [SessionID]] = [:]
     /// For a broadcast: the round in which each store got the object, and how often it has served it.
     private var rounds: [SessionID: (round: Int, served: Int)] = [:]
 
-    init(world: ObjectWorld) { self.world = world }
+    init(_ workload: ObjectWorkload) {
+        world = workload.world
+        setting = workload.setting
+        isAlone = workload.isAlone
+    }
+
+    var schedulerStore: AuditedStore {
+        guard let store = world.schedulers[0].store else { preconditionFailure("each scheduler has a store") }
+        return store
+    }
+
+    /// Checks what the auditor can only know if it follows every failure of a single scheduler. The checks
+    /// that hold beside other workloads too call `World.expect`.
+    func expect(_ holds: Bool, _ promise: @autoclosure () -> String, _ task: TaskID? = nil) {
+        if isAlone { world.expect(holds, promise(), task) }
+    }
 
     func add(_ task: ObjectTask, payloadBytes: Int) {
         world.note("the client submits \(task.summary)")
@@ -81,12 +102,12 @@ final class ObjectAuditor {
         ordered.append(task)
         for input in task.inputs {
             input.consumers.append(task.number)
-            if task.kind == .swift { input.hasSwiftConsumer = true }
+            if task.function.kind == .swift { input.hasSwiftConsumer = true }
         }
-        guard payloadBytes > world.setting.objectBytesMin, !task.isDurable else { return }
+        guard payloadBytes > setting.objectBytesMin, !task.isDurable else { return }
         let id = ObjectID(task: task.id, number: 0)
         sizes[id] = payloadBytes
-        world.count(task.isPut ? .put : .largeArguments)
+        world.count(object: task.isPut ? .put : .largeArguments)
         if task.isPut { task.object = id }
     }
 
@@ -102,48 +123,56 @@ final class ObjectAuditor {
     // MARK: Workers
 
     /// Checks what an attempt has got. Returns the task whose value it computes or converts.
-    func starts(_ attempt: StoreAttempt, on worker: StoreWorker) -> ObjectTask? {
-        let (line, run) = (worker.line, Run(attempt: attempt.id, life: worker.life))
+    func starts(_ started: Run) -> ObjectTask? {
+        let (id, attempt, worker) = (started.id, started.attempt, started.worker)
+        let run = Execution(attempt: id, life: worker.life)
         results[run] = nil
-        let (id, isConversion) = (attempt.id, attempt.head.function == .max)
-        world.note("worker \(line.session) starts \(id)\(isConversion ? ", a conversion" : "")")
-        let labels = attempt.payloads.dropFirst(isConversion ? 1 : 0).map { $0.flatMap(Contents.label) }
-        let task = labels[0].flatMap { isConversion ? byLabel[$0] : $0 < ordered.count ? ordered[$0] : nil }
-        guard let task else {
-            world.expect(false, "\(id) gets wrong arguments", id.task)
+        let labels = attempt.payloads.dropFirst(attempt.isConversion ? 1 : 0).map {
+            $0.value.flatMap(Contents.label)
+        }
+        let task = labels[0].flatMap {
+            attempt.isConversion ? byLabel[$0] : $0 < ordered.count ? ordered[$0] : nil
+        }
+        guard let task, let session = world.workerSessions[started.session] else {
+            world.complain("\(id) gets wrong arguments", id.task)
             return nil
         }
-        task.workers.append(line.session)
-        if isConversion {
-            world.count(.converted)
+        task.workers.append(worker.session)
+        if attempt.isConversion {
+            world.count(object: .converted)
             return task
         }
-        world.expect(
-            id.task == task.id || originals[id.task] === task || attempt.line.hasLostLeader,
+        expect(
+            id.task == task.id || originals[id.task] === task || session.hasLostLeader,
             "\(id) is not \(task.id)", id.task)
-        world.expect(attempt.function == task.function, "\(id) gets the wrong function", id.task)
+        world.expect(
+            id.task == task.id || started.function == task.function.identity, "\(id) gets the wrong function",
+            id.task)
         world.expect(
             Array(labels.dropFirst()) == task.inputs.map(\.label), "\(id) gets wrong values", id.task)
         world.expect(
-            task.kind == .python || attempt.payloads.allSatisfy { $0?.codec == .neutral },
+            task.function.kind == .python || attempt.payloads.allSatisfy { $0.value?.codec == .neutral },
             "\(id) is a Swift task, and gets a pickle", id.task)
         world.expect(attempt.head.resultCodec == task.codec, "\(id) has the wrong codec", id.task)
-        if attempt.objects.isEmpty, task.inputs.contains(where: { $0.object != nil }) { world.count(.staged) }
-        predecessors[run] = attempt.head.predecessor.map { Run(attempt: $0.attempt, life: worker.life) }
-        checkRepetition(run, of: task, assignedOver: attempt.line)
+        if worker.store == nil, task.inputs.contains(where: { $0.object != nil }) {
+            world.count(object: .staged)
+        }
+        if attempt.head.predecessor != nil { world.count(object: .followed) }
+        predecessors[run] = attempt.head.predecessor.map { Execution(attempt: $0.attempt, life: worker.life) }
+        checkRepetition(run, of: task, assignedIn: session)
         return task
     }
 
-    private func checkRepetition(_ run: Run, of task: ObjectTask, assignedOver line: Line) {
-        let (attempt, isStale) = (run.attempt, line.isCut || line.hasLostLeader)
+    private func checkRepetition(_ run: Execution, of task: ObjectTask, assignedIn session: WorkerSession) {
+        let (attempt, isStale) = (run.attempt, lostWorkers.contains(session.id) || session.hasLostLeader)
         if isStale, task.isIdempotent { return }
-        world.expect(
+        expect(
             isStale || attempt.task != task.id || !task.isEndStored, "a task runs whose outcome is stored",
             task.id)
-        guard let last = lastRuns.updateValue((run, line), forKey: attempt.task) else { return }
+        guard let last = lastRuns.updateValue((run, session), forKey: attempt.task) else { return }
         world.expect(task.isIdempotent, "a task that is not idempotent runs twice", task.id)
-        if last.line.hasLostLeader { return }
-        if case .oversized = results[last.run] { return world.count(.tooLarge) }
+        if last.session.hasLostLeader { return }
+        if case .oversized = results[last.run] { return world.count(object: .tooLarge) }
         // An attempt is void if it has used the value of an attempt that is void.
         let isHarmed = sequence(first: last.run) { self.predecessors[$0] }.contains {
             switch results[$0] {
@@ -152,25 +181,24 @@ final class ObjectAuditor {
             case .whole, nil: false
             }
         }
-        world.expect(
-            lostWorkers.contains(last.line.session) || isHarmed,
+        expect(
+            lostWorkers.contains(last.session.id) || isHarmed,
             "\(attempt) runs although nothing happened to \(last.run.attempt)", attempt.task)
     }
 
-    func note(_ result: Result, of attempt: AttemptID, on worker: StoreWorker) {
-        results[Run(attempt: attempt, life: worker.life)] = result
+    func note(_ result: Result, of attempt: AttemptID, on worker: WorkerNode) {
+        results[Execution(attempt: attempt, life: worker.life)] = result
     }
 
-    func made(_ object: SizedObject, over line: Line) {
-        let worker = line.session
+    func made(_ object: SizedObject, in worker: SessionID) {
+        let hasLostLeader = world.workerSessions[worker]?.hasLostLeader == true
         sizes[object.id] = object.bytes
-        (holders[object.id], keepers[object.id]) = ([worker], line.hasLostLeader ? [] : [worker])
+        (holders[object.id], keepers[object.id]) = ([worker], hasLostLeader ? [] : [worker])
         if lostWorkers.contains(worker) { harmed.insert(object.id) }
     }
 
     func workerSends(_ message: StoreMessage, from worker: SessionID, isAnnouncing: Bool) {
         guard case .notice(let notice) = message else { return }
-        world.note("worker \(worker) says \(notice)")
         switch notice {
         case .requested: break
         case .dropped(let id): keepers[id]?.remove(worker)
@@ -182,30 +210,18 @@ final class ObjectAuditor {
 
     // MARK: The scheduler
 
-    func schedulerSends(_ sent: LineRecord, to session: SessionID) throws {
-        world.hash.add(UInt64(world.now.nanoseconds) ^ session.rawValue << 48)
-        world.hash.add(UInt64(sent.record.type.rawValue) << 32 | UInt64(sent.record.bodyCount))
-        switch sent.record.type {
-        case .assign:
-            let head = try sent.read { body, _ in
-                try Wire.Assignment(decoding: &body, flags: sent.record.flags)
-            }
-            let predecessor = head.predecessor.map { ", after \($0.attempt)" } ?? ""
-            world.note("the scheduler assigns \(head.attempt) to \(session)\(predecessor)")
-            gives(head.attempt, to: session)
-            checkWholeValue(of: head.attempt.task, flags: sent.record.flags, at: session)
+    private func schedulerSends(_ sent: ReceivedRecord, to session: SessionID) throws {
+        switch sent.type {
+        case .assign: checkWholeValue(of: try Attempt(sent).id.task, flags: sent.flags, at: session)
         case .outcome:
-            let (head, detail) = try sent.read { body, bytes -> (OutcomeHead, String) in
-                let head = try OutcomeHead(decoding: &body)
-                return (head, String(decoding: bytes.copied(head.detail), as: UTF8.self))
-            }
-            world.note("the scheduler sends the outcome of \(head.attempt.task): \(head.status) \(detail)")
-            if let task = tasks[head.attempt.task] { judge(head, detail, of: task) }
+            secondTurn.records += 1
+            let end = try AttemptEnd(sent)
+            if let task = tasks[end.head.attempt.task] { judge(end.head, end.detail, of: task) }
         case .store:
+            secondTurn.records += 1
             guard case .command(let command) = try sent.frame.storeMessage(sent.record).0 else { return }
-            world.note("the scheduler tells \(session) to \(command)")
             switch command {
-            case .keep: world.count(.replicated)
+            case .keep: world.count(object: .replicated)
             case .free(let id):
                 freed.insert(id)
                 keepers[id]?.remove(session)
@@ -218,61 +234,96 @@ final class ObjectAuditor {
 
     func gives(_ attempt: AttemptID, to worker: SessionID) {
         assigned[attempt.task, default: []].append(worker)
-        runners[attempt] = world.workerLives[worker]
+        runners[attempt] = world.workerSessions[worker]?.worker.life
     }
 
     /// In a durable session, a result is in its outcome if it cannot have a lineage, and only then.
     private func checkWholeValue(of id: TaskID, flags: UInt8, at worker: SessionID) {
-        guard let task = tasks[id], let life = world.workerLives[worker], world.workers[life - 1].store != nil
+        guard let task = tasks[id], world.workerSessions[worker]?.worker.store != nil
         else { return }
         guard flags & Wire.Record.needsWholeValue == 0 else {
-            world.count(.wholeValue)
-            return world.expect(
+            world.count(object: .wholeValue)
+            return expect(
                 task.isDurable
                     && (!task.isIdempotent || mayLackLineage(task) || abandoned.contains(id.session)),
                 "a result may not be an object", id)
         }
         // A blocked link sends what was written in earlier turns.
-        let lacksLineage = !task.isIdempotent || isLineageFull && !world.setting.hasShortWindow
-        world.expect(!task.isDurable || !lacksLineage, "a result without a lineage may be an object", id)
+        let lacksLineage = !task.isIdempotent || isLineageFull && !setting.hasShortWindow
+        expect(!task.isDurable || !lacksLineage, "a result without a lineage may be an object", id)
     }
 
     private func serves(_ transfer: Transfer, from source: SessionID) {
-        world.count(transfer.isShared ? .shared : .relayed)
-        guard world.setting.isBroadcast, transfer.receiver != .scheduler else { return }
+        world.count(object: transfer.isShared ? .shared : .relayed)
+        guard setting.isBroadcast, transfer.receiver != .scheduler else { return }
         let (since, served) = rounds[source] ?? (0, 0)
         let round = since + 1 + served / Limits.uploadsPerStoreMax
         (rounds[source], rounds[transfer.receiver]) = ((since, served + 1), (round, 0))
-        if rounds.count == world.setting.workers / 2 { world.count(.broadcast) }
-        let logarithm = Int.bitWidth - world.setting.workers.leadingZeroBitCount
-        world.expect(
-            round <= logarithm, "a broadcast to \(world.setting.workers) stores takes \(round) rounds")
+        if rounds.count == setting.workers / 2 { world.count(object: .broadcast) }
+        let logarithm = Int.bitWidth - setting.workers.leadingZeroBitCount
+        expect(
+            round <= logarithm, "a broadcast to \(setting.workers) stores takes \(round) rounds")
     }
 }
 
-extension ObjectAuditor: SchedulerObserver {
-    func accepted(_ session: SessionID, _ link: OutgoingLink) { joined[session] = turn }
-    func lost(_ session: SessionID, _ departure: Departure) {}
-    func closes(_ session: SessionID, _ departure: Departure) { world.note("session \(session) ends") }
-    func takes(record: Int, ofFrame number: UInt64, from session: SessionID) { sender = session }
-
-    func refused(_ task: TaskID) { tasks[task]?.foundDiskFull = world.scheduler.store.local.isInTrouble }
-
-    func expels(_ session: SessionID, _ reason: String) {
-        world.expect(
-            world.lines.last { $0.session == session }?.isCut == true, "\(session) is expelled: \(reason)")
+extension ObjectAuditor {
+    func observe(_ step: SchedulerStep, at scheduler: SchedulerNode) throws {
+        switch step {
+        case .accepted(let session): joined[session] = turn
+        case .lost(let session, let departure) where departure != .closed:
+            if let worker = world.workerSessions[session]?.worker {
+                return noteLoss(of: session, worker.store)
+            }
+            world.count(object: .clientCutOff)
+            abandoned.insert(session)
+        case .takes(_, let session): sender = session
+        case .drains(let session): draining.insert(session)
+        case .refused(let task): tasks[task]?.foundDiskFull = schedulerStore.local.isInTrouble
+        case .submitted(let task, let admission):
+            tasks[task]?.submittedIn = turn
+            if case .admitted(let handle) = admission { byHandle[handle] = tasks[task] }
+        case .finished(let attempt, let status, let verdict): finished(attempt, status, verdict)
+        case .adopted(let attempt, let worker):
+            world.count(object: .adopted)
+            gives(attempt, to: worker)
+        case .absorbs(let event): absorbs(event)
+        case .performs(let action, let task): performs(action, on: task)
+        case .sends(let record, let session, _): try schedulerSends(record, to: session)
+        case .wrote(let record, let session) where record.type == .assign:
+            gives(try Attempt(record).id, to: session)
+        case .beginsTurn:
+            turn += 1
+            let limit = setting.lineageBytesMax
+            isLineageFull = scheduler.term.loop.core.storedValueCounts.lineageBytes > limit || limit == 0
+            guard !scheduler.term.loop.isLeader else { return }
+            for task in ordered {
+                if let handle = scheduler.term.loop.core.task(task.id) { byHandle[handle] = task }
+            }
+        case .endsTurn: endsTurn(scheduler)
+        case .lost, .closes, .records, .wrote, .restarted: return
+        }
     }
 
-    func submitted(_ task: TaskID, _ admission: Admission) {
-        tasks[task]?.submittedIn = turn
-        if case .admitted(let handle) = admission { byHandle[handle] = tasks[task] }
+    private func endsTurn(_ scheduler: SchedulerNode) {
+        secondTurn = (0, 0)
+        if world.random.happens(200) { scheduler.takeSecondTurn() }
+        // Each turn may steal more, and the objects of a stolen attempt are no longer fetched.
+        expect(
+            secondTurn.records == 0 || secondTurn.retractions > 0,
+            "the scheduler had more to do, and did not ask for a turn")
+        // Durable sessions may exceed it with the attempts that were sent before it was reached.
+        let (lineage, limit) = (
+            scheduler.term.loop.core.storedValueCounts.lineageBytes, setting.lineageBytesMax
+        )
+        expect(
+            lineage <= limit || setting.isDurable && limit > 0,
+            "the lineage takes \(lineage) bytes, and may take \(limit)")
     }
 
-    func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {
-        world.note("the scheduler judges \(attempt): \(status), \(verdict)")
-        world.scheduler.store.noteTrouble()
+    private func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {
+        schedulerStore.noteTrouble()
         guard verdict == .committed else { return }
-        let result = runners[attempt].flatMap { results[Run(attempt: attempt, life: $0)] }
+        let result = runners[attempt].flatMap { results[Execution(attempt: attempt, life: $0)] }
         if case .oversized(let task, let bytes) = result { failsForSize(task, bytes: bytes) }
         // If a whole value replaces a lost one, the scheduler makes an object of it.
         let replacement = ObjectID(task: attempt.task, number: previousEpoch)
@@ -284,7 +335,7 @@ extension ObjectAuditor: SchedulerObserver {
             (task.object, task.isMissing) = (id, false)
             if task.id == attempt.task { task.firstObject = id }
         } else if task.id != attempt.task {
-            world.count(.recomputedSmall)
+            world.count(object: .recomputedSmall)
             (task.object, task.isMissing) = (replacement, false)
         }
     }
@@ -297,14 +348,13 @@ extension ObjectAuditor: SchedulerObserver {
     }
 
     func performs(_ action: Action, on id: TaskID?) {
-        if case .forget = action, world.setting.lineageBytesMax > 0 { isLineageFull = false }
+        if case .forget = action, setting.lineageBytesMax > 0 { isLineageFull = false }
         guard let id else { return }
         switch action {
         case .recompute(_, let original): if let task = byHandle[original] { recomputes(task, as: id) }
-        case .retract: retractions += 1
+        case .retract: secondTurn.retractions += 1
         case .discardValue: if let task = tasks[id] { discards(task) }
-        case .conclude(_, let status, let reason, _):
-            world.note("the scheduler concludes \(id): \(status), \(reason)")
+        case .conclude:
             tasks[id]?.hasFailed = true
         case .deliver: if tasks[id]?.endedIn == nil { tasks[id]?.endedIn = turn }
         case .forget:

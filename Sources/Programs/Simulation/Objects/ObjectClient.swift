@@ -4,145 +4,67 @@ import TaskModel
 import Wire
 
 /// A client that submits graphs, and asks for values, releases them and cancels tasks at any time.
-final class ObjectClient {
-    private(set) var line: Line
+final class ObjectClient: Client {
     private(set) var tasks: [ObjectTask] = []
-    private(set) var hasLeft = false
-    private unowned let world: ObjectWorld
-    private let isDurable: Bool
-    private let hello: [Field]
-    private var isWelcome = false
-    private var incarnation: UInt64?
-    private var chunks: ClientChunks
-    private var accepted: UInt64 = 0
-    /// The identities of the definitions, by their numbers. Odd numbers are Python functions.
-    private var functions: [UInt32: Int] = [:]
-    private var forgotten: Set<UInt32> = []
-    private var options: [[Field]] = []
-    /// By the index of their task.
-    private var submissions: [(options: UInt32, payload: StoredValue)] = []
+    private(set) lazy var chunks = ClientChunks(of: self)
+    private unowned let auditor: ObjectAuditor
+    /// By their numbers. Odd numbers are Python functions.
+    private var functions: [UInt32: ClientFunction] = [:]
 
-    init(world: ObjectWorld) {
-        self.world = world
-        var fields = [Field("python", .string("3.11"))]
-        if world.random.happens(800) { fields.append(Field("value_bytes", .unsigned(4_096))) }
-        isDurable = world.setting.isDurable && world.random.happens(800)
-        if world.setting.isDurable, !isDurable { fields.append(Field("durability", .string("none"))) }
-        if world.setting.hasTransfers { fields.append(Field("transfers", .flag(true))) }
-        if world.setting.hasTickets { fields.append(Field("tickets", .flag(true))) }
-        hello = fields
-        line = Line(.client, fields: fields, world: world)
-        chunks = ClientChunks(over: line, world: world)
-        listen()
+    init(of workload: ObjectWorkload) {
+        auditor = workload.auditor
+        var fields: [Field] = []
+        if workload.world.random.happens(800) { fields.append(Field("value_bytes", .unsigned(4_096))) }
+        if workload.setting.hasTransfers { fields.append(Field("transfers", .flag(true))) }
+        if workload.setting.hasTickets { fields.append(Field("tickets", .flag(true))) }
+        super.init(of: workload, isDurable: workload.world.random.happens(800), hello: fields)
     }
 
-    var wasWelcome: Bool { incarnation != nil }
+    var setting: ObjectSetting { auditor.setting }
     var held: [ObjectTask] { tasks.filter { !$0.isReleased } }
 
     // MARK: The session
 
-    private func listen() {
-        line.receiver = { [unowned self] records in
-            if !isWelcome { takeWelcome() }
-            for record in records where !hasLeft { world.attempt { try take(record) } }
-            flush()
+    /// Alone, it returns long before its results are dropped.
+    override var mayLoseSession: Bool { wasLost && !workload.isAlone }
+
+    override func beginLink(isBack: Bool) {
+        chunks = ClientChunks(of: self)
+        if isBack { world.count(object: .clientReturned) }
+        if isBack, accepted < lastSequence { world.count(object: .submissionRepeated) }
+        super.beginLink(isBack: isBack)
+    }
+
+    override func ended() {
+        if !saidGoodbye { world.count(object: .sessionLost) }
+        auditor.abandoned.insert(session)
+        for task in tasks { task.isReleased = true }
+    }
+
+    override func send(_ task: ClientTask, flags: UInt8, payload: StoredValue?) {
+        guard task.payload.byteCount > welcome?.fields["upload_bytes"]?.unsigned ?? .max else {
+            return super.send(task, flags: flags)
         }
-        line.onRefusal = { [unowned self] in
-            world.expect(line.isCut || line.hasLostLeader, "the scheduler refuses client \(line.session)")
-            (line.receiver, line.onRefusal, isWelcome) = (nil, nil, false)
-            line = Line(.client, fields: hello, session: line.session, world: world)
-            chunks = ClientChunks(over: line, world: world)
-            listen()
-        }
-        chunks.onProgress = { [unowned self] in interrupt(tasks[Int($0) - 1]) }
+        super.send(
+            task, flags: flags | Submission.isUploaded,
+            payload: chunks.announce(task.payload, of: task.id.sequence))
     }
 
-    private func takeWelcome() {
-        isWelcome = true
-        let new = line.welcome["incarnation"]?.unsigned
-        guard let old = exchange(&incarnation, with: new) else { return }
-        if new == old { return repeatAll() }
-        // The scheduler does not keep the session of a lost client that has no tasks.
-        let kept = held.first { $0.id.sequence <= accepted }
-        world.expect(kept == nil, "a session with accepted tasks is gone", kept?.id)
-        leave()
+    override func take(_ record: ReceivedRecord) throws {
+        if record.type == .transfer { try chunks.take(record) } else { try super.take(record) }
     }
 
-    func flush() { if isWelcome, !hasLeft { line.flush() } }
-
-    /// The leader has crashed. What is written until the next welcome is lost.
-    func loseLeader() {
-        if hasLeft || line.epoch + 1 < world.scheduler.epoch { return }
-        if isDurable { return line.reset(after: world.random.interval(.zero, world.setting.workerLease)) }
-        world.count(.sessionLost)
-        giveUp()
-    }
-
-    /// Its lease ends, and it returns to the same leader.
-    func cutOff() {
-        guard isDurable, isWelcome else { return }
-        world.note("client \(line.session) is cut off")
-        world.count(.clientCutOff)
-        world.auditor.abandoned.insert(line.session)
-        line.cut()
-    }
-
-    func checkAtRest() {
-        world.expect(hasLeft || chunks.isEmpty, "client \(line.session) rests in the middle of a transfer")
-    }
-
-    /// Follows "Returning clients" in docs/internals/wire-protocol.md.
-    private func repeatAll() {
-        world.note("client \(line.session) is back")
-        world.count(.clientReturned)
-        // The store may still have an earlier function with this number.
-        for number in forgotten.sorted() { writeForgetting(of: number) }
-        for number in functions.keys.sorted() { writeDefinition(of: number) }
-        for index in options.indices { writeOptions(at: index) }
-        for task in tasks[Int(accepted)...] {
-            world.count(.submissionRepeated)
-            writeSubmission(of: task)
-        }
-        for task in held where !task.hasOutcome { write(.expect, task) }
-        for task in tasks where task.isCancelled && !task.hasOutcome { write(.cancel, task) }
-        for task in tasks where task.isReleased { writeRelease(of: task) }
-        for task in held where task.isWanted && !task.isAnswered { write(.want, task) }
-    }
-
-    private func write(_ type: RecordType, flags: UInt8 = 0, _ body: (OutgoingLink) -> Void) {
-        if isWelcome { line.write(type, flags: flags, body) }
-    }
-
-    private func write(_ type: RecordType, _ task: ObjectTask) {
-        write(type, flags: type == .cancel ? 1 : 0) { $0.writer.uint64(task.id.sequence) }
-    }
-
-    private func take(_ received: LineRecord) throws {
-        switch received.record.type {
-        case .accepted: accepted = max(accepted, received.body.number(at: 0))
-        case .outcome: try take(outcome: received)
-        case .transfer: try chunks.take(received)
-        case _: break
-        }
-    }
-
-    private func take(outcome received: LineRecord) throws {
-        let (head, value) = try received.read { body, _ -> (OutcomeHead, StoredValue?) in
-            let head = try OutcomeHead(decoding: &body)
-            guard head.status == .value, head.parts > 0 else { return (head, nil) }
-            let payload = try body.outcomePart().payload
-            guard received.record.flags & Wire.Record.valueIsTransferred != 0 else {
-                return (head, received.value(payload))
-            }
-            return (head, try chunks.takeValue(of: head.attempt.task.sequence, payload.codec))
-        }
-        guard let task = world.auditor.tasks[head.attempt.task] else { throw WireError("an unknown outcome") }
-        task.hasOutcome = true
-        accepted = max(accepted, task.id.sequence)
-        if head.status != .value || value != nil { task.isAnswered = true }
-        guard let value else { return }
-        if value.byteCount > world.setting.objectBytesMin { world.count(.delivered) }
-        world.expect(Contents.label(of: value) == task.label, "the client gets a wrong value", task.id)
+    override func take(_ end: AttemptEnd, of task: ClientTask) throws {
+        try super.take(end, of: task)
+        let isTransferred = end.flags & Record.valueIsTransferred != 0
+        guard
+            let value = isTransferred
+                ? try chunks.takeValue(of: task.id.sequence, end.codec) : end.payload.value
+        else { return }
+        if value.byteCount > setting.objectBytesMin { world.count(object: .delivered) }
+        world.expect(
+            Contents.label(of: value) == auditor.tasks[task.id]?.label, "the client gets a wrong value",
+            task.id)
     }
 
     // MARK: Graphs
@@ -184,168 +106,94 @@ final class ObjectClient {
     }
 
     private func submit(_ inputs: [ObjectTask], isLarge: Bool = false) -> ObjectTask {
-        let id = TaskID(session: line.session, sequence: UInt64(tasks.count + 1))
-        let task = ObjectTask(number: world.auditor.ordered.count, id: id, inputs: inputs)
-        var fields: [Field] = []
-        if world.setting.isBroadcast {
+        let task = ObjectTask(number: auditor.ordered.count, of: self, inputs: inputs)
+        if setting.isBroadcast {
             if inputs.isEmpty { task.resultBytes = ObjectSetting.ordinaryBytesMax }
-            fields = [Field("spread", .flag(true))]
+            task.options = [Field("spread", .flag(true))]
         } else {
-            fields = draw(task)
+            task.options = draw(task)
             if isLarge { (task.resultBytes, task.laterResultBytes) = (7_000, 7_000) }
         }
-        let function = UInt32(2 * world.random.number(1...2) - (task.kind == .python ? 1 : 0))
-        (task.function, task.functionNumber) = (functions[function] ?? define(function), function)
-        task.isDurable = isDurable
-        let options = number(of: fields)
-        let payload =
+        task.function = function(of: task.function.kind)
+        if task.isPut { task.flags = Submission.isValue }
+        task.payload =
             task.isPut
             ? Contents.value(task.label, count: task.resultBytes, task.codec, &world.random)
             : Contents.value(task.number, count: task.argumentBytes, task.codec, &world.random)
-        submissions.append((options, payload))
-        writeSubmission(of: task)
         tasks.append(task)
-        world.auditor.add(task, payloadBytes: payload.byteCount)
+        auditor.add(task, payloadBytes: task.payload.byteCount)
+        submit(task)
         return task
-    }
-
-    private func writeSubmission(of task: ObjectTask) {
-        let (options, payload) = submissions[Int(task.id.sequence) - 1]
-        let isUploaded = UInt64(payload.byteCount) > line.welcome["upload_bytes"]?.unsigned ?? .max
-        let flags = (task.isPut ? Wire.Submission.isValue : 0) | (isUploaded ? Wire.Submission.isUploaded : 0)
-        write(.submit, flags: flags) { link in
-            link.writer.submissionHead(
-                sequence: task.id.sequence, function: task.functionNumber, options: options, kind: task.kind,
-                parent: nil, dependencies: task.inputs.map(\.id.sequence))
-            guard isUploaded else { return link.appendPayload(payload) }
-            chunks.announce(payload, of: task.id.sequence, over: link)
-        }
     }
 
     /// Returns the options.
     private func draw(_ task: ObjectTask) -> [Field] {
-        func isOdd(_ factor: Int = 1) -> Bool { world.random.happens(world.setting.oddness * factor) }
+        func isOdd(_ factor: Int = 1) -> Bool { world.random.happens(setting.oddness * factor) }
         func large() -> Int { world.random.number(4_000...ObjectSetting.ordinaryBytesMax) }
         func size() -> Int { world.random.happens(850) ? large() : Contents.bytesMin }
         task.isPut = task.inputs.isEmpty && world.random.happens(isDurable ? 400 : 250)
-        if isOdd() { task.kind = .swift }
+        if isOdd() { task.function.kind = .swift }
         if isOdd(2) { task.argumentBytes = large() }
-        let isGiant = world.setting.hasGiants && !task.isPut && world.random.happens(150)
+        let isGiant = setting.hasGiants && !task.isPut && world.random.happens(150)
         task.resultBytes = isGiant ? ObjectSetting.giantBytes : size()
         task.laterResultBytes = isOdd(2) ? size() : task.resultBytes
         var fields: [Field] = []
         if isOdd(2) {
-            task.replicas = world.setting.replicas
+            task.replicas = setting.replicas
             fields.append(Field("replicas", .unsigned(UInt64(task.replicas))))
         }
         if task.isPut { return fields }
         (task.raises, task.raisesLater) = (isOdd() && world.random.happens(200), isOdd())
         (task.isIdempotent, task.hasDeadline) = (!isOdd(), isOdd() && world.random.happens(300))
-        if !task.isIdempotent { fields.append(Field("idempotent", .flag(false))) }
         if task.hasDeadline {
             fields.append(Field("deadline_ms", .unsigned(world.random.element(of: [1, 20, 500]))))
         }
         return fields
     }
 
-    private func define(_ number: UInt32) -> Int {
-        world.functionsDefined += 1
-        functions[number] = world.functionsDefined
-        for task in tasks where task.functionNumber == number { task.isFunctionNumberReused = true }
-        writeDefinition(of: number)
-        return world.functionsDefined
-    }
-
-    private func writeDefinition(of number: UInt32) {
-        let (identity, name) = (functions[number] ?? 0, Array(WrittenFrames.functionName.utf8))
-        var digest = [UInt8](repeating: 0, count: FunctionDefinition.digestBytes)
-        (digest[0], digest[1]) = (UInt8(identity >> 8), UInt8(identity & 255))
-        write(.defineFunction) { link in
-            link.writer.functionHead(
-                function: number, kind: number % 2 == 1 ? .python : .swift, digest: digest)
-            link.writer.inlinePayload(.neutral, [0xa0 + UInt8(name.count)] + name)
-        }
-    }
-
-    private func number(of fields: [Field]) -> UInt32 {
-        if fields.isEmpty { return 0 }
-        if let index = options.firstIndex(of: fields) { return UInt32(index + 1) }
-        options.append(fields)
-        writeOptions(at: options.count - 1)
-        return UInt32(options.count)
-    }
-
-    private func writeOptions(at index: Int) {
-        write(.defineOptions) { link in
-            link.writer.uint32(UInt32(index + 1))
-            link.writer.uint32(UInt32(options[index].count))
-            link.writer.fields(options[index])
-        }
+    private func function(of kind: ExecutorKind) -> ClientFunction {
+        let number = UInt32(2 * world.random.number(1...2) - (kind == .python ? 1 : 0))
+        if let known = functions[number] { return known }
+        for task in tasks where task.function.number == number { task.isFunctionNumberReused = true }
+        let function = ClientFunction(number: number, identity: world.newNumber(), kind: kind)
+        functions[number] = function
+        return function
     }
 
     // MARK: Interfering
 
-    /// The next task with this number has another function.
-    func forgetIdleFunction() {
-        let number = UInt32(world.random.number(1...4))
-        guard let identity = functions[number], tasks.allSatisfy({ $0.function != identity || $0.hasOutcome })
-        else { return }
-        functions[number] = nil
-        world.count(.functionForgotten)
-        forgotten.insert(number)
-        writeForgetting(of: number)
+    func interfere() {
+        // The next task with this number has another function.
+        if let function = functions[UInt32(world.random.number(1...4))], isIdle(function) {
+            world.count(object: .functionForgotten)
+            functions[function.number] = nil
+            forget(function)
+        }
+        guard !held.isEmpty else { return }
+        let task = world.random.element(of: held)
+        if world.random.happens(setting.oddness) {
+            world.count(object: .cancelled)
+            cancel(task, .evenIfRunning)
+        } else if world.random.happens(setting.oddness / 5) {
+            world.count(object: .clientLeft)
+            leave()
+        } else if world.random.happens(500) {
+            want(task)
+        } else {
+            release(task)
+        }
     }
 
-    private func writeForgetting(of number: UInt32) { write(.forgetFunction) { $0.writer.uint32(number) } }
-
-    /// Acts in the middle of a transfer.
-    private func interrupt(_ task: ObjectTask) {
-        guard !task.isReleased, world.random.happens(world.setting.oddness) else { return }
+    /// Acts in the middle of the transfer of this task.
+    func interrupt(_ sequence: UInt64) {
+        guard let task = task(sequence), !task.isReleased, world.random.happens(setting.oddness) else {
+            return
+        }
         switch world.random.below(10) {
         case 0: leave()
-        case 1 where world.options.faults != .none: cutOff()
+        case 1 where world.options.faults != .none: cutOff(for: .zero)
         case ...5: release(task)
-        case _: cancel(task)
+        case _: cancel(task, .evenIfRunning)
         }
-    }
-
-    func want(_ task: ObjectTask) {
-        guard !task.isWanted, !task.isAnswered else { return }
-        world.note("the client wants \(task.id)")
-        task.isWanted = true
-        write(.want, task)
-    }
-
-    func cancel(_ task: ObjectTask) {
-        world.note("the client cancels \(task.id)")
-        task.isCancelled = true
-        write(.cancel, task)
-    }
-
-    func release(_ task: ObjectTask) {
-        world.note("the client releases \(task.id)")
-        task.isReleased = true
-        writeRelease(of: task)
-    }
-
-    private func writeRelease(of task: ObjectTask) {
-        write(.release) { link in
-            link.writer.uint32(1)
-            link.writer.uint32(0)
-            link.writer.uint64(task.id.sequence)
-            link.writer.uint64(1)
-        }
-    }
-
-    func leave() {
-        world.note("client \(line.session) leaves")
-        line.sayGoodbye()
-        giveUp()
-    }
-
-    private func giveUp() {
-        (hasLeft, line.receiver, line.onRefusal) = (true, nil, nil)
-        world.auditor.abandoned.insert(line.session)
-        for task in tasks { task.isReleased = true }
     }
 }

@@ -8,7 +8,7 @@ import Wire
 
 extension ObjectAuditor {
     /// - Returns: the process tokens of the workers that the next leader has to wait for.
-    func noteFailover(_ log: CommitLog) -> Set<UInt64> {
+    func noteFailover(_ log: SimulatedJournal) -> Set<UInt64> {
         // The scheduler's store is gone, and copies in it need no second one.
         failures += 2
         waitForWorkers.from = turn
@@ -47,17 +47,20 @@ extension ObjectAuditor {
         guard !task.isPut else {
             // It is made again from its outcome.
             let id = ObjectID(task: task.id, number: task.object.map { $0.number + 1 } ?? 0)
-            if id.number > 0 { world.count(.putStoredAgain) }
+            if id.number > 0 { world.count(object: .putStoredAgain) }
             (sizes[id], task.object) = (task.resultBytes, id)
             return
         }
         world.note("the scheduler finds the value of \(task.id) at \(sender)")
         guard task.isMissing, let id = task.firstObject, let isKept = announced[sender]?[id] else {
-            return world.expect(false, "a value is found that was not missing, or not announced", task.id)
+            return expect(false, "a value is found that was not missing, or not announced", task.id)
         }
-        world.count(!task.awaitsCopy ? .foundAfterLoss : isKept ? .broughtBack : .cachedCopyBroughtBack)
-        let store = world.workerLives[sender].flatMap { world.workers[$0 - 1].store }
-        if task.awaitsCopy, store?.local.isInMemory(id) == false { world.count(.spilledCopyBroughtBack) }
+        world.count(
+            object: !task.awaitsCopy ? .foundAfterLoss : isKept ? .broughtBack : .cachedCopyBroughtBack)
+        let store = world.workerSessions[sender]?.worker.store
+        if task.awaitsCopy, store?.local.isInMemory(id) == false {
+            world.count(object: .spilledCopyBroughtBack)
+        }
         (task.object, task.isMissing, task.awaitsCopy) = (id, false, false)
         // The store may evict a cached copy before it is told to keep it.
         if isKept { keepers[id] = [sender] } else { harmed.insert(id) }
@@ -66,35 +69,23 @@ extension ObjectAuditor {
     /// A value is not computed again if a worker has brought it back, or is about to do so in time.
     func checkNobodyBrings(_ task: ObjectTask) {
         if let number = task.numberInSnapshot {
-            let isReused = number != task.functionNumber && task.isFunctionNumberReused
-            world.count(isReused ? .recomputedWithReusedNumber : .recomputedFromSnapshot)
+            let isReused = number != task.function.number && task.isFunctionNumberReused
+            world.count(object: isReused ? .recomputedWithReusedNumber : .recomputedFromSnapshot)
         }
         guard task.awaitsCopy, let id = task.firstObject else { return }
         task.awaitsCopy = false
-        world.count(.recomputedAfterFailover)
-        let isBrought = world.workers.contains { worker in
-            let session = worker.line.session
+        world.count(object: .recomputedAfterFailover)
+        let isBrought = world.allWorkers.contains { worker in
+            let session = worker.session
             guard joined[session] == nil else { return announced[session]?[id] != nil }
-            return worker.isPunctual && !worker.isGone && worker.store?.has(id) == true
+            return punctual.contains(worker.life) && max(worker.pausedUntil, worker.refusedUntil) == .origin
+                && !worker.isGone && worker.store?.has(id) == true
         }
-        world.expect(!isBrought, "a value is computed again that a worker brings back in time", task.id)
+        expect(!isBrought, "a value is computed again that a worker brings back in time", task.id)
     }
 
-    /// A worker repeats an outcome. The previous leader may have had its object freed.
-    func repeats(_ outcome: LineRecord, in session: SessionID) throws {
-        world.count(.outcomeRepeated)
-        try outcome.read { body, bytes in
-            guard try OutcomeHead(decoding: &body).status == .value else { return }
-            let payload = try body.outcomePart().payload
-            guard payload.form == .stored else { return }
-            let object = try StoredReference(payload, in: bytes).object.id
-            if announced[session]?[object] != true { harmed.insert(object) }
-        }
-    }
-
-    func adopted(_ attempt: AttemptID, by worker: SessionID) {
-        world.note("the scheduler adopts \(attempt) of \(worker)")
-        world.count(.adopted)
-        gives(attempt, to: worker)
+    /// A worker has repeated an outcome with this object. The previous leader may have had it freed.
+    func repeated(_ object: ObjectID, in session: SessionID) {
+        if announced[session]?[object] != true { harmed.insert(object) }
     }
 }

@@ -21,49 +21,49 @@ extension ObjectAuditor {
     }
 
     func declaresLost(_ task: ObjectTask?) {
-        world.count(.lost)
-        let stores = world.workers.compactMap(\.store) + [world.scheduler.store]
-        let isBeyondProtection = failures > 1 || world.setting.mayLackRoom || stores.contains { $0.wasStuck }
+        world.count(object: .lost)
+        let stores = world.allWorkers.compactMap(\.store) + [schedulerStore]
+        let isBeyondProtection = failures > 1 || setting.mayLackRoom || stores.contains { $0.wasStuck }
         guard let task else {
             isConversionLost = true
-            return world.expect(failures > 0, "a converted value is lost without a failure")
+            return expect(failures > 0, "a converted value is lost without a failure")
         }
         world.note("the scheduler declares the value of \(task.id) lost")
         guard let object = task.object.take() else {
-            return world.expect(false, "no object is lost", task.id)
+            return expect(false, "no object is lost", task.id)
         }
         (task.isMissing, task.wasMissing, task.lostIn) = (true, true, turn)
-        world.expect(harmed.contains(object), "\(object) is lost, and no failure has touched it", task.id)
+        expect(harmed.contains(object), "\(object) is lost, and no failure has touched it", task.id)
         let keepers = (keepers[object] ?? []).subtracting(lostWorkers)
-        world.expect(
+        expect(
             keepers.isEmpty || damaged.contains(object), "\(object) is lost while a worker keeps it", task.id)
         // A task that is stopped, and a recomputation, do not wait for the second copy.
         if isBeyondProtection || task.isCancelled || task.hasDeadline || task.recomputedInWave == world.wave {
             task.wasLostBeyondProtection = true
         } else {
-            world.expect(!task.isProtected, "a value with a second copy is lost by a single failure", task.id)
+            expect(!task.isProtected, "a value with a second copy is lost by a single failure", task.id)
         }
     }
 
     /// A value that a lost one would need is only discarded to make room.
     func discards(_ task: ObjectTask) {
         world.note("the scheduler discards the value of \(task.id)")
-        world.count(.discarded)
-        world.expect(task.isReleased, "a value is discarded that its client holds", task.id)
+        world.count(object: .discarded)
+        expect(task.isReleased, "a value is discarded that its client holds", task.id)
         (task.object, task.isMissing, task.wasMissing) = (nil, true, true)
         guard roomLackedIn < turn else { return }
         let isMissed = task.consumers.map { ordered[$0] }.contains {
             $0.isMissing && $0.lostIn < turn && $0.isIdempotent && !$0.isReleased && !mayLackLineage($0)
         }
-        world.expect(!isMissed, "a value is discarded that a lost one needs", task.id)
+        expect(!isMissed, "a value is discarded that a lost one needs", task.id)
     }
 
     func recomputes(_ task: ObjectTask, as id: TaskID) {
         world.note("the scheduler computes \(task.id) again as \(id)")
         originals[id] = task
-        world.expect(task.isIdempotent && !task.isPut, "a task runs again that must not", task.id)
-        world.expect(task.isMissing, "a value is computed again that is not missing", task.id)
-        world.expect(task.recomputedUntil != .max, "a value is computed again twice at once", task.id)
+        expect(task.isIdempotent && !task.isPut, "a task runs again that must not", task.id)
+        expect(task.isMissing, "a value is computed again that is not missing", task.id)
+        expect(task.recomputedUntil != .max, "a value is computed again twice at once", task.id)
         checkNobodyBrings(task)
         let consumers = task.consumers.map { ordered[$0] }
         // What was needed while workers were awaited is computed afterwards.
@@ -72,14 +72,14 @@ extension ObjectAuditor {
             task.isWanted || !task.isAnswered && !task.isOutcomeSent || task.hasSwiftConsumer
             || (since..<turn).contains(task.sentIn)
             || consumers.contains { $0.endedIn ?? .max >= since || $0.recomputedUntil >= turn }
-        world.expect(isNeeded, "a value is computed again that nobody needs", task.id)
+        expect(isNeeded, "a value is computed again that nobody needs", task.id)
         let above = consumers.filter { $0.recomputedUntil == .max }.map(\.recomputationDepth).max() ?? 0
         (task.recomputedUntil, task.recomputedInWave, task.recomputationDepth) = (.max, world.wave, above + 1)
-        world.count(above >= 2 ? .recomputedAtDepth3 : .recomputed)
-        if above == world.setting.lineageDepthMax - 1 { world.count(.recomputedAtDepthLimit) }
+        world.count(object: above >= 2 ? .recomputedAtDepth3 : .recomputed)
+        if above == setting.lineageDepthMax - 1 { world.count(object: .recomputedAtDepthLimit) }
         // In a durable session, attempts that are sent together may exceed the limit.
-        world.expect(
-            above < world.setting.lineageDepthMax || task.isDurable,
+        expect(
+            above < setting.lineageDepthMax || task.isDurable,
             "a chain of \(above + 1) tasks runs again", task.id)
     }
 
@@ -92,9 +92,9 @@ extension ObjectAuditor {
             return
         }
         if !task.isOutcomeSent, task.object == nil, !task.wasMissing { task.hasFailed = true }
-        if head.reason == .valueLost { world.count(.valueLost) }
-        if head.status == .refused { world.count(.refused) }
-        world.expect(
+        if head.reason == .valueLost { world.count(object: .valueLost) }
+        if head.status == .refused { world.count(object: .refused) }
+        expect(
             mayFail(task, head.status, head.reason),
             "a task ends as \(head.status), \(head.reason) without a cause: \(detail)", task.id)
     }
@@ -118,7 +118,7 @@ extension ObjectAuditor {
             }
             if reason == .valueLost { return mayStayMissing(task) || mayLackInput(task) }
             if reason == .limitExceeded {
-                return task.bytesMax > world.scheduler.store.local.settings.memoryMax
+                return task.bytesMax > schedulerStore.local.settings.memoryMax
             }
             return (reason == .workerLost || reason == .notIdempotent) && mayEndWithWorker(task)
         }
@@ -127,17 +127,17 @@ extension ObjectAuditor {
     /// A result is only too large if the task cannot run again at a store that holds it.
     func failsForSize(_ task: ObjectTask, bytes: Int) {
         guard task.isIdempotent, !task.isCancelled, !task.hasDeadline else { return }
-        let isRoomy = world.workers.contains { worker in
-            let session = worker.line.session
+        let isRoomy = world.allWorkers.contains { worker in
+            let session = worker.session
             return joined[session] != nil && !draining.contains(session) && !lostWorkers.contains(session)
                 && worker.store?.local.settings.memoryMax ?? 0 >= bytes
         }
-        world.expect(!isRoomy, "a result is too large although another store could hold it", task.id)
+        expect(!isRoomy, "a result is too large although another store could hold it", task.id)
     }
 
     private func mayEndWithWorker(_ task: ObjectTask) -> Bool {
         // An attempt that waits in the scheduler for its objects has a worker too.
-        (wasOnLostWorker(task) || world.setting.hasStoreless && !lostWorkers.isEmpty)
+        (wasOnLostWorker(task) || setting.hasStoreless && !lostWorkers.isEmpty)
             && (!task.isIdempotent || lostWorkers.count >= Limits.workerLossesMax)
             || !task.isIdempotent && (wasOnLostWorker(task) || task.wasInterrupted)
     }
@@ -148,21 +148,21 @@ extension ObjectAuditor {
 
     private func isTooLarge(_ task: ObjectTask) -> Bool {
         let bytes = task.inputs.reduce(task.argumentBytes) { $0 + $1.bytesMax }
-        return bytes > world.setting.memorySizes.min() ?? 0
+        return bytes > setting.memorySizes.min() ?? 0
     }
 
     private func lacksArguments(_ task: ObjectTask) -> Bool {
         !task.isDurable && harmed.contains(ObjectID(task: task.id, number: 0))
     }
 
-    private var mayLackRoomForLineage: Bool { world.setting.lineageBytesMax < Limits.lineageBytesMax }
+    private var mayLackRoomForLineage: Bool { setting.lineageBytesMax < Limits.lineageBytesMax }
 
     func mayLackLineage(_ task: ObjectTask) -> Bool {
-        mayLackRoomForLineage || task.height > world.setting.lineageDepthMax
+        mayLackRoomForLineage || task.height > setting.lineageDepthMax
     }
 
     private func mayLackConversion(_ task: ObjectTask) -> Bool {
-        task.kind == .swift
+        task.function.kind == .swift
             && (isConversionLost && mayLackRoomForLineage && !task.isDurable
                 || lostWorkers.count >= Limits.workerLossesMax
                 || task.inputs.contains { mayStayMissing($0) || $0.bytesMax == ObjectSetting.giantBytes })
@@ -204,20 +204,20 @@ extension ObjectAuditor {
     private func checkCopies(
         of object: ObjectID, bytes: Int, _ task: ObjectTask, joinedBefore: Int, _ moment: String
     ) {
-        let workers = world.workers.filter { worker in
-            let session = worker.line.session
+        let workers = world.allWorkers.filter { worker in
+            let session = worker.session
             return joined[session] ?? .max < joinedBefore && !worker.isGone && !draining.contains(session)
                 && !lostWorkers.contains(session)
         }
-        world.scheduler.store.noteTrouble()
+        schedulerStore.noteTrouble()
         let possible =
-            workers.compactMap(\.store) + (world.setting.hasEmbedded ? [] : [world.scheduler.store])
-        let copies = (world.workers.compactMap(\.store) + [world.scheduler.store]).filter { $0.has(object) }
+            workers.compactMap(\.store) + (setting.hasEmbedded ? [] : [schedulerStore])
+        let copies = (world.allWorkers.compactMap(\.store) + [schedulerStore]).filter { $0.has(object) }
         let needed = task.replicas == 1 && copies.contains(where: \.isSafe) ? 1 : max(2, task.replicas)
         let withRoom = possible.count { $0.local.settings.memoryMax >= bytes && !$0.wasStuck }
-        if needed == 2 { world.count(.secondCopyAwaited) }
-        if min(needed, withRoom) > 2 { world.count(.thirdCopyAwaited) }
-        world.expect(
+        if needed == 2 { world.count(object: .secondCopyAwaited) }
+        if min(needed, withRoom) > 2 { world.count(object: .thirdCopyAwaited) }
+        expect(
             copies.count >= min(needed, withRoom), "\(moment) while \(object) has \(copies.count) copies",
             task.id)
     }

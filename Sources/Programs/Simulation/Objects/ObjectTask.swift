@@ -1,26 +1,20 @@
 import TaskModel
 
-/// A task of the world of objects: what its client asked for, and what the auditor has seen of it.
-final class ObjectTask {
+/// A task of the workload of objects: what its client asked for, and what the auditor has seen of it.
+final class ObjectTask: ClientTask {
     /// Its place among all tasks of the run, and the label of its arguments.
     let number: Int
-    let id: TaskID
     let inputs: [ObjectTask]
     /// The label of its value.
     let label: Int
     /// The number of tasks in the longest chain that ends with it.
     let height: Int
-    var kind = ExecutorKind.python
-    /// Identifies the definition of its function. The numbers on the wire are used again.
-    var function = 0
-    var functionNumber: UInt32 = 0
     var isDurable = false
     var argumentBytes = Contents.bytesMin
     var resultBytes = Contents.bytesMin
     /// The size of the result when it is computed again.
     var laterResultBytes = Contents.bytesMin
     var isPut = false
-    var isIdempotent = true
     var replicas = 1
     var hasDeadline = false
     var raises = false
@@ -28,13 +22,6 @@ final class ObjectTask {
     var hasSwiftConsumer = false
     var consumers: [Int] = []
 
-    // What the client has done and received.
-    var isCancelled = false
-    var isReleased = false
-    var isWanted = false
-    var hasOutcome = false
-    /// It has the value, or knows that there is none.
-    var isAnswered = false
     var isFunctionNumberReused = false
 
     // What the auditor has seen.
@@ -74,23 +61,23 @@ final class ObjectTask {
     /// The number of its function, if a snapshot had its submission.
     var numberInSnapshot: UInt32?
 
-    init(number: Int, id: TaskID, inputs: [ObjectTask]) {
+    init(number: Int, of client: Client, inputs: [ObjectTask]) {
         self.number = number
-        self.id = id
         self.inputs = inputs
         label = Contents.label(of: number, inputs: inputs.map(\.label))
         height = 1 + (inputs.map(\.height).max() ?? 0)
+        super.init(of: client)
+        dependencies = inputs.map(\.id.sequence)
+        isDurable = client.isDurable
     }
 
-    var codec: Codec { kind == .swift ? .neutral : .pickle }
+    var codec: Codec { function.kind == .swift ? .neutral : .pickle }
     var bytesMax: Int { max(resultBytes, laterResultBytes) }
     /// Whether it was promised a second copy. A durable session has what it puts in the store of the state.
     var isProtected: Bool { isPut ? !isDurable : !isIdempotent || replicas > 1 }
 
     var summary: String {
-        "\(id) \(isPut ? "put" : "\(kind)") of \(inputs.map(\.id.sequence)), arguments \(argumentBytes), "
-            + "result \(resultBytes) then \(laterResultBytes), idempotent \(isIdempotent), "
-            + "replicas \(replicas), "
-            + "deadline \(hasDeadline), raises \(raises) then \(raisesLater)"
+        "\(id), put \(isPut), of \(dependencies), arguments \(argumentBytes), result \(resultBytes) then "
+            + "\(laterResultBytes), raises \(raises) then \(raisesLater), \(optionsText)"
     }
 }

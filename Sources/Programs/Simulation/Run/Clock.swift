@@ -5,6 +5,8 @@ extension Interval {
     /// interval. Clocks deviate by up to 5%.
     var atLeast: Interval { Interval(nanoseconds: nanoseconds / 106 * 100) }
     var atMost: Interval { Interval(nanoseconds: nanoseconds / 94 * 100) }
+
+    var inMilliseconds: Int64 { nanoseconds / 1_000_000 }
 }
 
 /// The monotonic clock of a node. It has its own origin, and runs slightly too fast or too slowly.

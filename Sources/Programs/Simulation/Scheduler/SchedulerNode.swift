@@ -1,267 +1,275 @@
-// The production scheduler (SchedulerServer with its acceptor) over a simulated network, clock and store.
-
 import SchedulerCore
 import SchedulerServer
-import SessionCore
 import SessionTransport
 import StateStore
 import TaskModel
-import Wire
 import ZeroMQ
 
+/// A production scheduler (`SchedulerLoop` with its `Acceptor`) over a simulated network, clock and store.
 final class SchedulerNode: Node {
-    /// The peer of a session.
-    struct Peer {
-        let process: NodeProcess
-        var frames: WrittenFrames
+    /// What the present process has of the session of a peer.
+    struct Link {
         /// The connection with its last hello; nil if the scheduler knows that it is closed.
-        var connection: Int?
+        var connection: Connection?
         /// When its last frame was read over this connection, in true time.
         var lastArrival = Instant.origin
-        /// From the last welcome; see `Session.begun`.
-        var begun: UInt64 = 0
+        /// From the last welcome; see `Session.begun`. Nil once the session has ended.
+        var begun: UInt64?
+        var sentThrough: UInt64 = 0
     }
 
-    var inbox: [(frame: Frame, connection: Int)] = []
-    /// The sessions of workers that an operator wants to drain.
-    var workersToDrain: [SessionID] = []
-    /// When the last complete turn took place, in true time.
-    private(set) var turnBefore = Instant.origin
+    /// The parts that end with a term of the scheduler.
+    final class Term {
+        var loop: SchedulerLoop
+        let acceptor: Acceptor
 
-    let channel = SimulatedChannel()
-    var acceptor: Acceptor
-    let store: SimulatedStore
-    var loop: SchedulerLoop
-    private let payloads = Payloads()
-    var peers: [SessionID: Peer] = [:]
-    /// How many tasks have ended with each status.
-    var ends = [UInt64](repeating: 0, count: OutcomeStatus.allCases.count)
-    /// How many tasks of each session have not ended.
-    var unfinished: [SessionID: Int] = [:]
-    /// The names of backends that each client was told.
-    var backendsTold: [SessionID: [BackendName]] = [:]
-    /// The sessions that the present scheduler has from the store.
-    var restored: Set<SessionID> = []
-    /// When the process of a worker last seemed to have died, in true time.
-    var lastDeath: Instant?
-    var turns = 0
-    /// Whether nothing has happened since the last turn; see `SecondTurn.swift`.
-    var isSecondTurn = false
-    /// If the scheduler crashes in this turn, how many frames leave before.
-    private var framesBeforeCrash = 0
-
-    init(world: World, _ setting: Setting) {
-        store = SimulatedStore(world: world, isDurable: setting.has(.durable))
-        acceptor = Self.acceptor(setting, channel)
-        loop = Self.loop(setting, acceptor, store)
-        super.init(0, world: world)
-        channel.node = self
-        loop.observer = self
-    }
-
-    static func acceptor(_ setting: Setting, _ channel: SimulatedChannel) -> Acceptor {
-        do throws(TransportError) {
-            return try Acceptor(setting.acceptor, over: channel, isLocal: setting.has(.patientClients))
-        } catch {
-            preconditionFailure("the simulated scheduler cannot be made: \(error)")
+        init(_ loop: consuming SchedulerLoop, _ acceptor: Acceptor) {
+            self.loop = loop
+            self.acceptor = acceptor
         }
     }
 
-    static func loop(
-        _ setting: Setting, _ acceptor: Acceptor, _ store: SimulatedStore
-    ) -> SchedulerLoop {
-        var configuration = setting.scheduler
-        if store.splitsCommits { configuration.commitBytes = 0 }
-        do throws(TransportError) {
-            return try SchedulerLoop(configuration, acceptor: acceptor, store: store, now: .origin)
-        } catch {
-            preconditionFailure("the simulated scheduler cannot be made: \(error)")
+    private(set) var configuration: SchedulerConfiguration
+    private(set) lazy var term = makeTerm(makeAcceptor())
+    /// Nil unless the schedulers share Redis.
+    private(set) var lease: LeasedStore?
+    private(set) var store: AuditedStore?
+    private(set) var downUntil = Instant.origin
+    var links: [SessionID: Link] = [:]
+    /// Whether the process crashes after this turn, when only some of its frames have left.
+    var isDying = false
+    /// Whether nothing has happened since the last turn.
+    private(set) var isSecondTurn = false
+    private let hasBrokenClock: Bool
+    private var crashesBefore = Instant.origin
+    private var connections: [Connection] = []
+    private var inbox: ArraySlice<(frame: Frame, connection: Connection)> = []
+    private var outbox: [(frame: Frame, connection: Connection)] = []
+    private var workersToDrain: [SessionID] = []
+    private var sessionsToExpire: [SessionID] = []
+
+    init(_ number: Int, world: World) {
+        configuration = world.setting.scheduler
+        hasBrokenClock = number == 0 && world.setting.hasBrokenClock
+        super.init("scheduler \(number)", world: world)
+        jitter = world.setting.turnDelayMax
+        if world.setting.durability == .redis {
+            clock.drift = hasBrokenClock ? -400_000 : Int64(world.random.number(-50_000...50_000))
+            configuration.clockOrigin = .seconds(10_000) + world.upTo(.milliseconds(100)) + clock.offset * -1
         }
+        start()
     }
+
+    private func start() {
+        if world.setting.durability == .redis {
+            lease = LeasedStore(of: self)
+            lease?.tend(at: max(world.now, downUntil))
+        }
+        term = makeTerm(makeAcceptor())
+        world.plan(at: downUntil) { [self] in wake() }
+    }
+
+    /// - Parameter isConnected: false for a scheduler that only reads the store.
+    func makeAcceptor(isConnected: Bool = true) -> Acceptor {
+        let channel = Port(isConnected ? self : nil)
+        return made { try Acceptor(world.setting.acceptor, over: channel, isLocal: world.setting.isLocal) }
+    }
+
+    private func makeTerm(_ acceptor: Acceptor) -> Term {
+        let state: any CommitStore = if let lease { lease } else { world.journal }
+        let term = Term(
+            made { try SchedulerLoop(configuration, acceptor: acceptor, store: state, now: localNow) },
+            acceptor)
+        term.loop.observer = self
+        term.loop.openPermits { [unowned world] address, _ in try SimulatedPermit(at: address, world: world) }
+        store?.end()
+        store = world.setting.makeStore(nil)
+        if let store {
+            store.owner = self
+            term.loop.use(store.local)
+        }
+        links = [:]
+        return term
+    }
+
+    func tell(_ step: SchedulerStep) { world.tell { try $0.observe(step, at: self) } }
 
     // MARK: The turn
 
-    override func takeTurn() {
-        let now = localNow
-        defer { turnBefore = world.now }
-        loop.limitNewSessions(toTasks: world.sessionTasksMax)
-        for session in workersToDrain where loop.core.worker(session) != nil {
-            world.auditor.drained(session)
-            loop.drain(worker: session)
+    override func takeTurn() -> Instant {
+        guard world.now >= downUntil else { return .distantFuture }
+        tell(.beginsTurn)
+        for session in exchange(&workersToDrain, with: []) where term.loop.core.worker(session) != nil {
+            tell(.drains(session))
+            term.loop.drain(worker: session)
         }
-        workersToDrain.removeAll()
-        framesBeforeCrash = world.setting.has(.durable) ? world.random.below(4) : 0
-        loop.turn(at: now)
-        if let failure = loop.failure { world.complain(failure, nil) }
-        takeSecondTurn(now)
-        if store.isSchedulerDying { return restart() }
-        planStore()
-        check()
-        let due = loop.wakeUp
-        if due <= now { wake() } else { turn(byLocal: due) }
+        // A hello that is still waiting would open the session again.
+        while inbox.isEmpty, let session = sessionsToExpire.popLast() {
+            term.acceptor.expire(session, now: localNow)
+            for connection in connections where connection.peer.session == session { connection.close() }
+        }
+        runLoop()
+        if let epoch = lease?.epoch, epoch != world.redis.epoch {
+            world.count(failover: .twoLeaders)
+            world.expect(hasBrokenClock, "a leader goes on after its lease")
+        }
+        if !isDying { tell(.endsTurn) }
+        if isDying {
+            crash(
+                for: world.upTo(
+                    world.random.element(of: [.milliseconds(5), .milliseconds(500), .seconds(5)])))
+        } else if term.loop.isRetired {
+            term = makeTerm(term.acceptor)
+        } else if turns
+            % (world.checkInterval * (world.options.workloads == [.tasks] && !world.faults.isOver ? 1 : 8))
+            == 0
+        {
+            checkInvariants()
+            if lease?.epoch != nil, !world.faults.isOver, world.random.happens(80 / world.workloads.count) {
+                checkReplay()
+            }
+        }
+        return sessionsToExpire.isEmpty ? term.loop.wakeUp : .origin
     }
 
-    private func planStore() {
-        guard let number = store.handOver() else { return }
-        let delay = world.random.interval(.zero, world.faults.storeDelayMax)
-        store.busyUntil = max(world.now + delay, store.busyUntil)
-        world.queue.plan(.stored(upTo: number), at: store.busyUntil)
+    /// A turn must leave nothing undone, or that is only done when something else happens. So a checker may
+    /// ask for a second turn at once, and watch what the scheduler does in it.
+    func takeSecondTurn() {
+        guard inbox.isEmpty, term.loop.wakeUp > localNow else { return }
+        isSecondTurn = true
+        runLoop()
+        isSecondTurn = false
     }
 
-    func stored(upTo number: UInt64) {
-        store.confirm(number)
+    private func runLoop() {
+        term.loop.turn(at: localNow)
+        if let failure = term.loop.failure { world.complain(failure, nil) }
+        if world.now < crashesBefore, lease?.isSettled == false, world.random.happens(300) { isDying = true }
+        let frames = exchange(&outbox, with: [])
+        for (frame, connection) in frames.prefix(isDying ? world.random.below(frames.count + 1) : .max) {
+            world.attempt { try noteSending(frame) }
+            connection.transmit(frame, toScheduler: false)
+        }
+    }
+
+    /// An operator asks to drain the worker.
+    func drain(_ worker: SessionID) {
+        workersToDrain.append(worker)
         wake()
+    }
+
+    func expire(_ session: SessionID) {
+        sessionsToExpire.append(session)
+        wake()
+    }
+
+    // MARK: Faults
+
+    /// One of the faults of a scheduler happens. With a journal, that is a crash.
+    func fail() {
+        let time = world.upTo(lease == nil ? world.setting.roundTrip : .seconds(6))
+        guard let lease else { return crash(for: time) }
+        switch world.random.below(7) {
+        case 0, 1: crash(for: time)
+        case 2: crashesBefore = world.now + .seconds(5)
+        case 3: pause(for: time)
+        case 4: stepDown(for: time)
+        case let choice:
+            world.note("\(name) loses the store for \(time.inMilliseconds) ms")
+            world.count(failover: .partitioned)
+            // Sometimes the answers of the store come late for a while before.
+            lease.lag = choice == 5 ? .zero : world.upTo(.seconds(1))
+            world.plan(within: choice == 5 ? .zero : ClusterSetting.leaderLease) { [self] in
+                (lease.lag, lease.cutUntil) = (.zero, max(lease.cutUntil, world.now + time))
+            }
+        }
+    }
+
+    func crash(for time: Interval) {
+        world.note("\(name) crashes")
+        world.count(failover: .crashed)
+        if let lease { lease.crash() } else { world.journal.crash() }
+        restart(after: time)
+    }
+
+    /// The scheduler stores what it has appended, and gives up its lease.
+    func stepDown(for time: Interval) {
+        world.note("\(name) steps down")
+        world.count(failover: .steppedDown)
+        lease?.close()
+        restart(after: time)
+    }
+
+    private func restart(after time: Interval) {
+        for connection in connections { connection.close(tellingAfter: world.draw(world.setting.latency)) }
+        (connections, inbox, workersToDrain, sessionsToExpire) = ([], [], [], [])
+        (downUntil, crashesBefore, isDying) = (world.now + time, .origin, false)
+        start()
+        tell(.restarted)
+    }
+
+    override func pause(for time: Interval) {
+        super.pause(for: time)
+        world.count(failover: .paused)
+        if let lease { lease.pausedUntil = pausedUntil }
+        // With heartbeats, the peers notice the silence themselves.
+        guard lease != nil, !world.setting.hasHeartbeats, time > ClusterSetting.leaderLease else { return }
+        for connection in connections { connection.close(tellingAfter: ClusterSetting.leaderLease) }
+    }
+
+    override func heal() {
+        super.heal()
+        if lease == nil, downUntil > world.now {
+            downUntil = world.now
+            wake()
+        }
+        store?.disk.heal()
     }
 
     // MARK: Frames
 
-    /// Encodes a frame when it is written for the first time, because its definitions depend on the frames
-    /// before it.
-    func written(_ frame: Frame, by node: Int) {
-        if case .hello(_, _, _, let generation) = frame.kind, peers[frame.session] == nil {
-            peers[frame.session] = Peer(
-                process: NodeProcess(node: node, generation: generation),
-                frames: WrittenFrames(
-                    frame.session, renewsFunctions: world.setting.renewsFunctions))
-        }
-        guard case .data(let number, _, _) = frame.kind, let peer = peers[frame.session] else { return }
-        let isClient = !world.isWorker(peer.process.node)
-        let mayForget = isClient && world.setting.has(.functionsForgotten)
-        let forgets = mayForget && world.random.happens(world.setting.theme == .chains ? 15 : 100)
-        let mayBreak = mayForget && world.options.faults != .none && !world.isHealed
-        peers[frame.session]?.frames.write(
-            number, frame.records, initializers: isClient ? world.initializers(of: frame.session) : 0,
-            forgetsFunction: forgets,
-            functionsInUse: forgets ? world.client(peer.process.node).functionsInUse : [],
-            breaksProtocol: mayBreak && world.random.happens(5), payloads)
+    func accept(_ connection: Connection) -> UInt32 {
+        connections.append(connection)
+        return UInt32(connections.count - 1)
     }
 
-    /// The next frame for the acceptor.
-    func receive() -> RawFrame? {
-        guard !inbox.isEmpty else { return nil }
-        let (frame, connection) = inbox.removeFirst()
-        // The hello of an earlier session with the same id does not renew the lease.
-        if case .hello(_, let received, let begun, _) = frame.kind,
-            received == 0 || begun == peers[frame.session]?.begun
-        {
-            peers[frame.session]?.connection = connection
+    func arrive(_ frame: Frame, over connection: Connection) {
+        guard connection.number < connections.count, connections[Int(connection.number)] === connection else {
+            return
         }
-        // Nor does a frame for the previous scheduler.
-        if peers[frame.session]?.connection == connection,
-            frame.header?.epoch.rawValue ?? .max >= store.log.epoch
-        {
-            peers[frame.session]?.lastArrival = world.now
+        inbox.append((frame, connection))
+        wake()
+    }
+
+    /// The channel of the acceptor.
+    private final class Port: Channel {
+        private unowned let node: SchedulerNode?
+
+        init(_ node: SchedulerNode?) { self.node = node }
+
+        var descriptor: Int32 { -1 }
+        var hasInput: Bool { node?.inbox.isEmpty == false }
+
+        func receive() -> RawFrame? {
+            guard let node, let (frame, connection) = node.inbox.popFirst() else { return nil }
+            node.world.attempt { try node.noteArrival(of: frame, over: connection) }
+            return frame.raw(from: connection.number)
         }
-        var bytes = ByteWriter()
-        var attachments: [MessagePart] = []
-        if case .hello(let epoch, let received, let begun, _) = frame.kind {
-            var hello = hello(frame.session, epoch, received)
-            if received > 0 { hello.fields.append(Field("begun", .unsigned(begun))) }
-            bytes.raw(hello.encoded())
-        } else if var header = frame.header {
-            let written = peers[frame.session]?.frames[header.number]
-            if header.kind == .data, let written {
-                header.records = written.count
-                attachments = written.attachments.map { MessagePart(Message(sharing: $0)) }
+
+        func send(_ frame: borrowing Message, _ attachments: [MessagePart], to peer: UInt32?) -> Socket.Sent {
+            guard let node, let connection = peer.map({ node.connections[Int($0)] }) else {
+                return .unreachable
             }
-            bytes.frameHeader(header)
-            if header.kind == .data, let written { bytes.raw(written.records) }
-        }
-        return RawFrame(
-            Message(copying: bytes.bytes), attachments: attachments, peer: UInt32(connection))
-    }
-
-    private func hello(_ session: SessionID, _ epoch: Epoch, _ received: UInt64) -> Handshake {
-        var hello = Handshake(
-            kind: .hello, role: .client, session: session, epoch: epoch, received: received,
-            fields: [Field("python", .string("3.11"))])
-        guard let process = peers[session]?.process, let worker = world.worker(process.node) else {
-            if let most = world.setting.valueBytesUnasked(session) {
-                hello.fields.append(Field("value_bytes", .unsigned(UInt64(most))))
+            guard connection.seemsOpenToScheduler else {
+                for (session, link) in node.links where link.connection === connection {
+                    node.links[session]?.connection = nil
+                }
+                return .unreachable
             }
-            return hello
+            node.outbox.append((Frame(bytes: frame.bytes, attachments: attachments), connection))
+            return .sent
         }
-        let offer = worker.offer
-        hello.role = .worker
-        hello.fields = offer.amounts.fields(besides: Amounts(cpus: offer.slots))
-        hello.fields.append(Field("slots", .unsigned(UInt64(offer.slots))))
-        hello.fields.append(Field("life", .unsigned(UInt64(process.node) << 32 | UInt64(process.generation))))
-        if offer.engine > 0 { hello.fields.append(Field("backend", .string(Engine.name(offer.engine)))) }
-        if offer.python { hello.fields.append(Field("python", .string("3.11"))) }
-        if offer.swift { hello.fields.append(Field("swift", .string(WrittenFrames.functionName))) }
-        if offer.labels != 0 { hello.fields.append(Field("labels", .string(labelLines(offer.labels)))) }
-        return hello
-    }
 
-    /// Decodes a frame of the acceptor and sends it. Returns false if the connection is known to be closed.
-    func send(_ frame: borrowing Message, _ attachments: [MessagePart], over connection: Int) -> Bool {
-        if store.isSchedulerDying {
-            if framesBeforeCrash == 0 { return true }
-            framesBeforeCrash -= 1
-        }
-        do throws(WireError) {
-            let sent = try frame.withBytes { (bytes: RawSpan) throws(WireError) in
-                try Frame(bytes, attachments, payloads, world)
-            }
-            if case .welcome(_, _, let begun, _, _, _) = sent.kind {
-                peers[sent.session]?.begun = begun
-                world.count(SessionActionName.sendWelcome)
-            }
-            if case .refusal = sent.kind { world.count(SessionActionName.sendRefusal) }
-            if world.network.send(sent, over: connection, toScheduler: false) { return true }
-            peers[sent.session]?.connection = nil
-            return false
-        } catch {
-            world.complain("the scheduler sends a frame that cannot be read: \(error)", nil)
-            return true
-        }
-    }
-
-    /// The records that the scheduler writes, before they are sent.
-    func read(_ record: [UInt8], _ attachments: [MessagePart]) -> [Record] {
-        do throws(WireError) {
-            return try Message(copying: record).withBytes { (bytes: RawSpan) throws(WireError) in
-                try ReadRecords(bytes, at: 0, count: 1, attachments, payloads, world).records
-            }
-        } catch {
-            world.complain("the scheduler writes a record that cannot be read: \(error)", nil)
-            return []
-        }
-    }
-}
-
-extension Setting {
-    /// Chains and the choice between engines need functions that live long enough to be measured.
-    fileprivate var renewsFunctions: Bool { has(.functionsForgotten) && theme != .chains && engines.isEmpty }
-
-    fileprivate var acceptor: AcceptorConfiguration {
-        var acceptor = AcceptorConfiguration(addresses: [], epoch: Epoch(1))
-        acceptor.policy = policy
-        acceptor.heartbeat = policy.heartbeat
-        acceptor.clientLease = clientLease
-        acceptor.detachedClientLease = clientLease
-        acceptor.workerLease = workerLease
-        return acceptor
-    }
-
-    var scheduler: SchedulerConfiguration {
-        var scheduler = SchedulerConfiguration(name: "", addresses: [])
-        scheduler.functionsRemovedMin = functionsRemovedMin
-        if functionsRemovedMin == 0 { scheduler.requirementsKeptMin = 0 }
-        scheduler.resultsRetention = .zero
-        scheduler.workerLease = .zero
-        scheduler.core.strategy = strategy
-        scheduler.core.unservableGrace = unservableGrace
-        scheduler.core.restoredGrace = .zero
-        scheduler.core.dropsPerTurnMax = dropsPerTurnMax
-        scheduler.core.sentValueBytesMax = heldValuesBytesMax / 2
-        scheduler.expected = expected.map { offer in
-            var resources: [String: UInt64] = [:]
-            for kind in Amounts.Kind.allCases { resources["\(kind)"] = UInt64(offer.amounts[kind]) }
-            return ExpectedOffer(
-                resources: resources, labels: labelLines(offer.labels).split(separator: "\n").map(String.init)
-            )
-        }
-        return scheduler
+        func endTurn(now: Instant) {}
     }
 }

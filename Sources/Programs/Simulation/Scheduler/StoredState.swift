@@ -33,6 +33,9 @@ struct StoredState {
         for commit in commits { for entry in StoredEntry.all(in: commit) { apply(entry) } }
     }
 
+    /// Larger states consist of large values, and copying them would take most of the time of a run.
+    static func isSmall(_ commits: [[UInt8]]) -> Bool { commits.reduce(0) { $0 + $1.count } <= 1 << 20 }
+
     subscript(id: TaskID) -> Task? { sessions[id.session]?.tasks[id.sequence] }
 
     mutating func apply(_ entry: StoredEntry) {
@@ -116,5 +119,12 @@ struct StoredState {
         if new.isCancelled != old.isCancelled { return "is wrong about a cancellation" }
         // Each restart raises the numbers of attempts.
         return new.dispatched >= old.dispatched || mayLackDispatch ? nil : "lacks a dispatch"
+    }
+}
+
+extension World {
+    func compare(snapshot: StoredState, with replaced: StoredState) {
+        let difference = snapshot.difference(from: replaced) { task($0)?.mayLackDispatch ?? false }
+        if let difference { complain("a snapshot \(difference.what)", difference.task) }
     }
 }

@@ -6,14 +6,14 @@ import TaskModel
 import Wire
 
 final class CounterWorkload: ServiceWorkload {
-    private unowned let world: ServiceWorld
+    unowned let owner: ServicesWorkload
     /// The sum of all that were sent and not refused, and all bits that a client has seen.
     private var (sent, seen) = (Int64(0), Int64(0))
     private var adds = 0
     private var waits: [SimulatedCall] = []
     private var lastRead: SimulatedCall?
 
-    init(_ world: ServiceWorld) { self.world = world }
+    init(_ owner: ServicesWorkload) { self.owner = owner }
 
     func act(as user: ServiceUser) {
         guard adds < 31, world.random.happens(700) else {
@@ -28,7 +28,7 @@ final class CounterWorkload: ServiceWorkload {
         let before = seen
         user.call("counters", "add", "sum", ["amount": .int(amount)]) { [self] call, reply in
             if reply.isError { return sent -= amount }
-            world.met(.counted)
+            world.count(service: .counted)
             check(reply.value.number, contains: before | amount, call)
         }
     }

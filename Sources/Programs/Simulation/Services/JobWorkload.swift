@@ -16,7 +16,7 @@ final class JobWorkload: ServiceWorkload {
     }
 
     private static let (count, period) = (2, Int64(1_000_000))
-    private unowned let world: ServiceWorld
+    unowned let owner: ServicesWorkload
     /// Jobs are named by their labels.
     private var fails: [String: Bool] = [:]
     private var jobs: [String: Stored] = [:]
@@ -25,7 +25,7 @@ final class JobWorkload: ServiceWorkload {
     /// The jobs that have run, and those of which a client was told that they never do.
     private var (begun, neverBegun) = (Set<String>(), Set<String>())
 
-    init(_ world: ServiceWorld) { self.world = world }
+    init(_ owner: ServicesWorkload) { self.owner = owner }
 
     func act(as user: ServiceUser) {
         guard !confirmed.isEmpty, world.random.happens(250) else { return enqueue(as: user) }
@@ -50,8 +50,8 @@ final class JobWorkload: ServiceWorkload {
             "jobs", "enqueue", id,
             [
                 "definition": .string(definition), "key": key,
-                "delay_us": .int(world.aWhile().nanoseconds / 1_000),
-                "keep_us": .int(world.aWhile().nanoseconds / 1_000), "rate": hasRate ? .string("r") : .null,
+                "delay_us": .int(owner.aWhile().nanoseconds / 1_000),
+                "keep_us": .int(owner.aWhile().nanoseconds / 1_000), "rate": hasRate ? .string("r") : .null,
                 "rate_count": hasRate ? NeutralValue(Self.count) : .null,
                 "rate_period_us": hasRate ? .int(Self.period) : .null,
             ], values: [EncodedValue(.neutral, [0x91] + EncodedValue(label: label).bytes)]
@@ -76,7 +76,7 @@ final class JobWorkload: ServiceWorkload {
             jobs[id] = Stored(key: key, hasRate: !change.texts[3].isEmpty)
         }
         guard var job = jobs[id] else { return }
-        let hasSucceeded = job.task.map { world.referee.succeeded.contains($0) } ?? false
+        let hasSucceeded = job.task.map { owner.auditor.succeeded.contains($0) } ?? false
         switch change.kind {
         case "run":
             world.expect(job.task == nil && job.end == nil, "the job \(id) gets a second task")
@@ -104,7 +104,7 @@ final class JobWorkload: ServiceWorkload {
     func starts(_ task: TaskID, argument: UInt64) -> Bool? {
         let id = "\(EncodedValue.label(ofArgument: argument))"
         guard let fails = fails[id] else { return nil }
-        world.met(.jobRan)
+        world.count(service: .jobRan)
         begun.insert(id)
         world.expect(!neverBegun.contains(id), "the job \(id) starts, and was cancelled before it began")
         world.expect(jobs[id] != nil, "the job \(id) starts before it is stored")

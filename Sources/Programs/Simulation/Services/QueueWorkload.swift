@@ -28,7 +28,7 @@ final class QueueWorkload: ServiceWorkload {
 
     private static let names = ["plain", "served", "plain.dead", "served.dead"]
 
-    private unowned let world: ServiceWorld
+    unowned let owner: ServicesWorkload
     private var messages: [UInt64: Message] = [:]
     private var streams: [SimulatedCall] = []
     private var isCollecting = false
@@ -37,7 +37,7 @@ final class QueueWorkload: ServiceWorkload {
     /// Tasks that no worker could run, and whose messages have gone back.
     private var refused: Set<TaskID> = []
 
-    init(_ world: ServiceWorld) { self.world = world }
+    init(_ owner: ServicesWorkload) { self.owner = owner }
 
     func act(as user: ServiceUser) {
         let name = Self.names[world.random.below(2)]
@@ -53,7 +53,7 @@ final class QueueWorkload: ServiceWorkload {
             user.call(
                 "queues", "serve", "served",
                 [
-                    "kind": .int(1), "digest": EncodedValue.digest, "options": world.jobOptions(),
+                    "kind": .int(1), "digest": EncodedValue.digest, "options": owner.jobOptions(),
                     "concurrency": NeutralValue(world.random.number(1...4)),
                 ],
                 values: [.function])
@@ -86,10 +86,10 @@ final class QueueWorkload: ServiceWorkload {
                     !reply.isError || message.id == nil, "the refused message \(message.label) exists")
             }
         }
-        if world.isOdd() { world.plan(after: world.aWhile()) { call.cancel() } }
+        if world.isOdd() { world.plan(after: owner.aWhile()) { call.cancel() } }
     }
 
-    private func delay() -> NeutralValue { .int(world.isOdd() ? world.aWhile().nanoseconds / 1_000 : 0) }
+    private func delay() -> NeutralValue { .int(world.isOdd() ? owner.aWhile().nanoseconds / 1_000 : 0) }
 
     private func identify(_ message: Message, _ id: Int64) {
         world.expect(
@@ -110,10 +110,10 @@ final class QueueWorkload: ServiceWorkload {
             let got = reply.values.enumerated().compactMap { index, value in
                 receive(value.label, id: Int64(heads.number(at: 24 * index)), call)
             }
-            if heads.number(at: 16, bytes: 4) > 1 { world.met(.redelivered) }
-            if reply.value.elements.count > 1 { world.met(.deadLetter) }
+            if heads.number(at: 16, bytes: 4) > 1 { world.count(service: .redelivered) }
+            if reply.value.elements.count > 1 { world.count(service: .deadLetter) }
             let possession = Possession(call)
-            world.plan(after: isCollecting ? .zero : world.aWhile()) { [self] in
+            world.plan(after: isCollecting ? .zero : owner.aWhile()) { [self] in
                 guard user.isAlive else { return }
                 user.client.demand(window, of: call)
                 // A task may end without settling what it has.
@@ -125,23 +125,23 @@ final class QueueWorkload: ServiceWorkload {
         }
         streams.append(call)
         if !isCollecting, world.random.happens(400) {
-            world.plan(after: world.random.happens(300) ? .zero : world.aWhile()) { call.cancel() }
+            world.plan(after: world.random.happens(300) ? .zero : owner.aWhile()) { call.cancel() }
         }
     }
 
     private func receive(_ label: UInt64, id: Int64, _ call: SimulatedCall) -> Message? {
         guard let message = messages[label] else {
             world.expect(
-                !world.referee.isCertain(Possession(call)), "the message \(label) of no put is delivered")
+                !owner.auditor.isCertain(Possession(call)), "the message \(label) of no put is delivered")
             return nil
         }
         identify(message, id)
         // A settlement names no delivery, so an earlier one of the same client may still take this one away.
         let isAtRisk = message.settlements.contains { $0.isOpen && $0.owner.client === call.owner.client }
-        guard !isAtRisk, world.referee.isCertain(Possession(call)) else { return message }
+        guard !isAtRisk, owner.auditor.isCertain(Possession(call)) else { return message }
         world.expect(!message.isDone, "the message \(label) is delivered after its end")
         if let holder = message.holder {
-            world.referee.expectEnded(holder, "the message \(label) has two holders")
+            owner.auditor.expectEnded(holder, "the message \(label) has two holders")
         }
         (message.holder, message.heldFrom) = (Possession(call), call.record.name)
         return message
@@ -161,14 +161,14 @@ final class QueueWorkload: ServiceWorkload {
             if reply.isError {
                 // The reply does not say which of them was lost.
                 let known = holders.compactMap { $0 }
-                if acknowledges, batch.count > 1 || !world.referee.isCertain(possession) {
+                if acknowledges, batch.count > 1 || !owner.auditor.isCertain(possession) {
                     for message in batch { message.mayBeDone = true }
                 }
-                guard known.count == batch.count, known.allSatisfy(world.referee.isCertain) else { return }
+                guard known.count == batch.count, known.allSatisfy(owner.auditor.isCertain) else { return }
                 return world.expect(false, "the holder of \(batch.map(\.label)) is told that it is none")
             }
             guard acknowledges else { return }
-            world.met(.acknowledged)
+            world.count(service: .acknowledged)
             for message in batch { end(message) }
         }
         for message in batch { message.settlements.append(call) }
@@ -182,11 +182,11 @@ final class QueueWorkload: ServiceWorkload {
     func starts(_ task: TaskID, argument: UInt64) -> Bool? {
         guard let message = messages[EncodedValue.label(ofArgument: argument)] else { return nil }
         if message.task == task || refused.contains(task) { return !message.fails }
-        world.met(.served)
+        world.count(service: .served)
         world.expect(
             message.task == nil && !message.isRefused, "the message \(message.label) has a second task")
         if let holder = message.holder.take() {
-            world.referee.expectEnded(holder, "the message \(message.label) has a holder and a task")
+            owner.auditor.expectEnded(holder, "the message \(message.label) has a holder and a task")
         }
         message.task = task
         if !message.fails { end(message) }
@@ -220,9 +220,9 @@ final class QueueWorkload: ServiceWorkload {
     private func returned(_ message: Message, isUnread: Bool) {
         guard let task = message.plannedTask.take() else { return }
         world.expect(
-            !world.referee.succeeded.contains(task), "the message \(message.label) outlives its task")
+            !owner.auditor.succeeded.contains(task), "the message \(message.label) outlives its task")
         guard isUnread else { return }
-        world.met(.taskRefused)
+        world.count(service: .taskRefused)
         refused.insert(task)
         if message.task == task { (message.task, message.isDone) = (nil, false) }
     }

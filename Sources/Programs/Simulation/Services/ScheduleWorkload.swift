@@ -6,7 +6,7 @@ import TaskModel
 import Wire
 
 final class ScheduleWorkload: ServiceWorkload {
-    private unowned let world: ServiceWorld
+    unowned let owner: ServicesWorkload
     private let interval: Int64
     private let overlap: String
     /// The labels of all puts, and whether their runs fail.
@@ -18,8 +18,9 @@ final class ScheduleWorkload: ServiceWorkload {
     private var status: NeutralValue?
     private var isConfirmed = false
 
-    init(_ world: ServiceWorld) {
-        self.world = world
+    init(_ owner: ServicesWorkload) {
+        self.owner = owner
+        let world = owner.world
         // One slot must be able to keep up.
         interval =
             world.setting.runTimeMax.nanoseconds / 2_000 + 1_000_000 * Int64(world.random.number(1...5))
@@ -33,14 +34,14 @@ final class ScheduleWorkload: ServiceWorkload {
         user.call(
             "schedules", "put", "tick",
             [
-                "kind": .int(1), "digest": EncodedValue.digest, "options": world.jobOptions(),
+                "kind": .int(1), "digest": EncodedValue.digest, "options": owner.jobOptions(),
                 "every_us": .int(interval),
                 "missed": .string("all"),
                 "overlap": .string(overlap),
             ], values: [.function, EncodedValue(.neutral, [0x91] + EncodedValue(label: label).bytes)]
         ) { [self] _, reply in
             if reply.isError { return }
-            if isConfirmed { world.met(.putAgain) }
+            if isConfirmed { world.count(service: .putAgain) }
             isConfirmed = true
         }
     }
@@ -51,7 +52,7 @@ final class ScheduleWorkload: ServiceWorkload {
         guard change.kind == "end" else { return }
         let task = TaskID(session: change.numbers[0], sequence: change.numbers[1])
         world.expect(
-            ended.insert(task).inserted && change.texts.isEmpty == world.referee.succeeded.contains(task),
+            ended.insert(task).inserted && change.texts.isEmpty == owner.auditor.succeeded.contains(task),
             "the run \(task) ends twice, or otherwise than its task")
         tasks.insert(task)
     }
@@ -59,7 +60,7 @@ final class ScheduleWorkload: ServiceWorkload {
     func starts(_ task: TaskID, argument: UInt64) -> Bool? {
         guard let fails = fails[EncodedValue.label(ofArgument: argument)] else { return nil }
         if tasks.contains(task) { return !fails }
-        world.met(.tickRan)
+        world.count(service: .tickRan)
         world.expect(overlap == "allow" || tasks == ended, "the run \(task) overlaps another")
         tasks.insert(task)
         return !fails
@@ -74,7 +75,7 @@ final class ScheduleWorkload: ServiceWorkload {
             guard let next = row?["next"]?.number, let runs = row?["runs"]?.number,
                 let skipped = row?["skipped"]?.number
             else { return }
-            if skipped > 0 { world.met(.tickSkipped) }
+            if skipped > 0 { world.count(service: .tickSkipped) }
             world.expect(skipped == 0 || overlap == "skip", "ticks are skipped without a reason")
             // Clocks that differ by more than a minute make a schedule begin anew.
             if world.setting.hasBrokenClock || world.now > .origin + .seconds(550) { return }

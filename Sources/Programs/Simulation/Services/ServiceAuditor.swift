@@ -11,7 +11,7 @@ import ZeroMQ
 /// An attempt that a worker has got.
 final class WatchedAttempt {
     let id: AttemptID
-    unowned let worker: ReturningWorker
+    unowned let worker: WorkerNode
     /// The last leader that knew of it, and the session of its worker there.
     fileprivate var epoch: UInt64
     fileprivate var session: SessionID
@@ -20,29 +20,28 @@ final class WatchedAttempt {
     /// What is a broken promise if the leader of this epoch adopts it.
     fileprivate var suspicion: (epoch: UInt64, promise: String)?
     fileprivate var holdsSomething = false
+    fileprivate var run: Run?
 
-    fileprivate init(_ id: AttemptID, on worker: ReturningWorker, epoch: UInt64) {
+    fileprivate init(_ id: AttemptID, on worker: WorkerNode, epoch: UInt64) {
         (self.id, self.worker, self.epoch, session) = (id, worker, epoch, worker.session)
     }
 
-    var isRunning: Bool { worker.runs(id) }
+    var isRunning: Bool { run?.isRunning == true && run?.stopped == .distantFuture }
 }
 
-final class ServiceAuditor: FailoverWitness {
-    var clients: [SessionID: ServiceClient] = [:]
-    private(set) var state = StoredState([[UInt8]]())
-    private(set) var arguments: [TaskID: UInt64] = [:]
-
-    private unowned let world: ServiceWorld
+final class ServiceAuditor {
+    private var arguments: [TaskID: UInt64] = [:]
+    private unowned let owner: ServicesWorkload
+    private var world: World { owner.world }
     private var attempts: [TaskID: [WatchedAttempt]] = [:]
-    private var (submitted, started) = (Set<TaskID>(), Set<TaskID>())
+    private var submitted: Set<TaskID> = []
     /// The epoch in which the store got the outcome.
     private var endedIn: [TaskID: UInt64] = [:]
     private(set) var succeeded: Set<TaskID> = []
     private var lostSessions: Set<SessionID> = []
-    private var leadsSince = Instant.origin
+    var leadsSince = Instant.origin
 
-    init(world: ServiceWorld) { self.world = world }
+    init(_ owner: ServicesWorkload) { self.owner = owner }
 
     // MARK: Owners
 
@@ -73,40 +72,33 @@ final class ServiceAuditor: FailoverWitness {
         expectEnded(Possession(call), promise())
     }
 
-    func lost(_ session: SessionID, _ departure: Departure) { closes(session, departure) }
-
-    func closes(_ session: SessionID, _ departure: Departure) {
-        world.note("a scheduler gives up \(session)")
+    func givesUp(_ session: SessionID) {
         lostSessions.insert(session)
-        if let client = clients[session] { client.losses += 1 }
+        if let client = world.clientSessions[session] as? ServiceClient { client.losses += 1 }
     }
 
-    func adopted(_ id: AttemptID, by worker: SessionID) {
+    func adopted(_ id: AttemptID, by worker: SessionID, in leaderEpoch: UInt64) {
         guard let attempt = attempts[id.task]?.last(where: { $0.id == id && $0.worker.session == worker })
         else {
             return
         }
-        world.note("\(id) is adopted")
         let epoch = world.redis.epoch
         attempt.wasLate =
-            attempt.wasLate || epoch != attempt.epoch + 1 || attempt.worker.epoch != epoch
+            attempt.wasLate || epoch != attempt.epoch + 1 || leaderEpoch != epoch
             || lostSessions.contains(attempt.session)
-            || world.now > leadsSince + FailoverSetting.workerLease.atLeast
-        (attempt.epoch, attempt.session) = (attempt.worker.epoch, worker)
+            || world.now > leadsSince + Limits.workerLease.atLeast
+        (attempt.epoch, attempt.session) = (leaderEpoch, worker)
         if attempt.wasLate { return }
-        if attempt.holdsSomething { world.met(.holderAdopted) }
+        if attempt.holdsSomething { world.count(service: .holderAdopted) }
         if let suspicion = attempt.suspicion { world.expect(suspicion.epoch != epoch, suspicion.promise) }
     }
 
     // MARK: The store
 
-    func begins(_ epoch: UInt64) { leadsSince = world.now }
-
     func stored(_ entry: StoredEntry) {
-        state.apply(entry)
         switch entry.kind {
         case .service: world.attempt { try stored(serviceEntry: entry.content) }
-        case .submitted where clients[entry.session] == nil:
+        case .submitted where world.clientSessions[entry.session] == nil:
             let task = TaskID(
                 session: entry.session, sequence: entry.content.number(at: 8 + Wire.Record.headerBytes))
             world.expect(submitted.insert(task).inserted, "the task \(task) is stored twice")
@@ -126,18 +118,13 @@ final class ServiceAuditor: FailoverWitness {
         guard let change = entry.change else { return }
         world.note(
             "the store has \(change.kind) \(change.name) \(change.numbers) \(change.values.map(\.label))")
-        for workload in world.workloads { workload.stored(change, of: entry.service) }
+        for part in owner.parts { part.stored(change, of: entry.service) }
     }
 
     func stored(snapshot: [[UInt8]]) {
-        let new = StoredState(snapshot)
-        if let difference = new.difference(from: state) {
-            world.expect(false, "a snapshot \(difference.what)")
-        }
-        state = new
         // Reading the state twice takes longer than all else.
         guard world.random.happens(200) else { return }
-        world.met(.snapshotCompared)
+        world.count(service: .snapshotCompared)
         world.attempt {
             let meanings = try [world.redis.state, snapshot].map { commits in
                 try world.schedulers[0].replay(commits).flatMap(StoredEntry.all).filter {
@@ -151,38 +138,26 @@ final class ServiceAuditor: FailoverWitness {
 
     // MARK: Tasks
 
-    func sends(_ received: LineRecord, to session: SessionID, epoch: UInt64) {}
-
-    func isRight(_ argument: UInt64?, for attempt: AttemptID, on worker: ReturningWorker) -> Bool {
-        let task = attempt.task
+    func admitted(_ id: AttemptID, on worker: WorkerNode) {
+        let epoch = world.workerSessions[worker.session]?.epoch ?? 0
         world.expect(
-            endedIn[task] ?? .max >= worker.epoch, "\(task) runs again although its outcome is stored")
-        attempts[task, default: []].append(WatchedAttempt(attempt, on: worker, epoch: worker.epoch))
-        guard let argument else { return false }
-        return arguments.updateValue(argument, forKey: task) ?? argument == argument
+            endedIn[id.task] ?? .max >= epoch, "\(id.task) runs again although its outcome is stored")
+        attempts[id.task, default: []].append(WatchedAttempt(id, on: worker, epoch: epoch))
     }
 
-    func starts(_ head: Wire.Assignment, inputs: [UInt64]) -> UInt64? {
-        let task = head.attempt.task
-        if !started.insert(task).inserted { world.met(.taskStartedAgain) }
-        if let attempt = attempts[task]?.last(where: { $0.id == head.attempt && $0.isRunning }) {
-            world.started(attempt)
+    func starts(_ run: Run) -> (attempt: WatchedAttempt?, succeeds: Bool) {
+        let (task, argument) = (run.id.task, run.attempt.payloads[0].value?.number ?? 0)
+        if let earlier = arguments.updateValue(argument, forKey: task) {
+            world.count(service: .taskStartedAgain)
+            world.expect(earlier == argument, "\(run.id) has the wrong arguments")
+        } else {
+            world.taskCount += 1
         }
+        let attempt = attempts[task]?.last { $0.id == run.id && $0.worker === run.worker }
+        if let attempt { attempt.run = run }
         // An attempt of a deposed leader may start when its wave is over.
-        let succeeds = world.workloads.compactMap { $0.starts(task, argument: arguments[task] ?? 0) }.first
+        let succeeds = owner.parts.compactMap { $0.starts(task, argument: argument) }.first
         world.expect(succeeds != nil || endedIn[task] != nil, "nobody has asked for the task \(task)")
-        return succeeds == true ? world.newNumber() : nil
+        return (attempt, succeeds == true)
     }
-
-    func expels(_ session: SessionID, _ reason: String) {
-        world.expect(false, "a scheduler takes a record as malformed: \(reason)")
-    }
-
-    func accepted(_ session: SessionID, _ link: OutgoingLink) {}
-    func takes(record: Int, ofFrame number: UInt64, from session: SessionID) {}
-    func submitted(_ task: TaskID, _ admission: Admission) {}
-    func refused(_ task: TaskID) {}
-    func finished(_ attempt: AttemptID, _ status: OutcomeStatus, _ verdict: Verdict) {}
-    func absorbs(_ event: SchedulerCore.Event) {}
-    func performs(_ action: SchedulerCore.Action, on task: TaskID?) {}
 }

@@ -1,38 +1,32 @@
 import Services
+import SessionTransport
 import TaskModel
 import Wire
 
 /// A client with one session, which follows "Records" in docs/internals/services.md.
-final class ServiceClient: FailoverPeer {
-    let session: SessionID
-    let isDurable: Bool
-    private(set) var hasLeft = false
+final class ServiceClient: Client {
     /// What the auditor knows: how often a leader has given it up.
     var losses = 0
-
-    private unowned let world: ServiceWorld
-    private let link: PeerLink
-    private var incarnation: UInt64?
+    private unowned let auditor: ServiceAuditor
     private var open: [SimulatedCall] = []
     private var (lastRequest, answered) = (UInt64(0), UInt64(0))
-    /// Whether it still has to put a value. With one, its session is kept when it is given up.
-    private var owesValue: Bool
     /// The protocol allows both the old and the present value of `answered` in a repeated call.
     private let repeatsVerbatim: Bool
 
-    init(isDurable: Bool, world: ServiceWorld) {
-        self.world = world
-        self.isDurable = isDurable
-        session = SessionID(world.newNumber())
-        (owesValue, repeatsVerbatim) = (isDurable && world.random.happens(600), world.random.happens(500))
-        link = PeerLink(.client, world: world)
-        link.peer = self
-        link.search(after: .microseconds(1))
-        world.referee.clients[session] = self
+    init(isDurable: Bool, of workload: ServicesWorkload) {
+        auditor = workload.auditor
+        repeatsVerbatim = workload.world.random.happens(500)
+        super.init(of: workload, isDurable: isDurable)
+        // With a value, its session is kept when it is given up.
+        guard isDurable, world.random.happens(600) else { return }
+        let value = ClientTask(of: self)
+        value.flags = Submission.isValue
+        submit(value)
     }
 
     /// Whether its session has ended, even if it does not know that yet.
-    var isGone: Bool { hasLeft || !isDurable && link.isOpen && link.epoch.rawValue != world.redis.epoch }
+    var isGone: Bool { hasLeft || !isDurable && welcome?.epoch.rawValue ?? world.epoch != world.epoch }
+
     var unanswered: String? { hasLeft ? nil : open.first.map { "\($0)" } }
 
     // MARK: Calls
@@ -62,8 +56,8 @@ final class ServiceClient: FailoverPeer {
 
     private func send(_ call: SimulatedCall) {
         call.losses = losses
-        write(.call, flags: call.record.flags) { writer in
-            world.attempt { try call.record.encode(into: &writer) }
+        write(.call, flags: call.record.flags) { link in
+            world.attempt { try call.record.encode(into: &link.writer) }
         }
     }
 
@@ -71,25 +65,12 @@ final class ServiceClient: FailoverPeer {
         let demand = ServiceDemand(
             request: call.record.request, received: call.record.received,
             limit: call.isCancelled ? 0 : call.record.limit)
-        write(.demand) { demand.encode(into: &$0) }
+        write(.demand) { demand.encode(into: &$0.writer) }
     }
 
-    /// What is written at one instant shares a frame.
-    private func write(_ type: RecordType, flags: UInt8 = 0, _ body: (inout ByteWriter) -> Void) {
-        link.write(type, flags: flags, body)
-        world.plan(after: .zero) { [link] in link.flush() }
-    }
-
-    func take(_ received: LineRecord) throws {
-        switch received.record.type {
-        case .accepted: owesValue = false
-        case .outcome: return
-        case .reply:
-            take(
-                try received.read { body, _ in try ServiceReply(decoding: &body, flags: received.record.flags)
-                })
-        case let type: throw WireError("a client gets a record of type \(type)")
-        }
+    override func take(_ record: ReceivedRecord) throws {
+        guard record.type == .reply else { return try super.take(record) }
+        take(try record.read { body, _ in try ServiceReply(decoding: &body, flags: record.flags) })
     }
 
     private func take(_ reply: ServiceReply) {
@@ -107,11 +88,11 @@ final class ServiceClient: FailoverPeer {
         switch reply.failure {
         case nil: break
         case .cancelled:
-            world.met(.callCancelled)
-            if !call.isCancelled { world.referee.expectEnded(call, "\(call) is cancelled without a reason") }
-        case .limit where world.setting.hasLittleRoom: world.met(.roomUsedUp)
-        case .full: world.met(.queueFull)
-        case .lost: world.met(.holdingLost)
+            world.count(service: .callCancelled)
+            if !call.isCancelled { auditor.expectEnded(call, "\(call) is cancelled without a reason") }
+        case .limit where world.setting.hasLittleRoom: world.count(service: .roomUsedUp)
+        case .full: world.count(service: .queueFull)
+        case .lost: world.count(service: .holdingLost)
         case _: world.expect(false, "\(call) is refused: \(reply.value.brief)")
         }
         call.onReply(call, reply)
@@ -119,57 +100,18 @@ final class ServiceClient: FailoverPeer {
 
     // MARK: The session
 
-    func hello() -> (session: SessionID, fields: [Field]) {
-        (
-            session,
-            [Field("python", .string("3.11"))] + (isDurable ? [] : [Field("durability", .string("none"))])
-        )
-    }
-
-    func welcomed(_ welcome: Handshake) {
-        let new = welcome.fields["incarnation"]?.unsigned
-        world.note("client \(session) is welcome in epoch \(welcome.epoch.rawValue)")
-        if let incarnation, new != incarnation {
-            world.expect(losses > 0, "the session \(session) is gone, and its client was never given up")
-            return leave()
-        }
-        let isBack = incarnation != nil
-        incarnation = new
-        if owesValue {
-            link.write(.submit, flags: Wire.Submission.isValue) { writer in
-                writer.submissionHead(
-                    sequence: 1, function: 0, options: 0, kind: .python, parent: nil, dependencies: [])
-                writer.number(0)
-            }
-        }
+    override func beginLink(isBack: Bool) {
+        super.beginLink(isBack: isBack)
         for call in open {
-            if isBack { world.met(call.record.received > 0 ? .streamRepeated : .callRepeated) }
-            if isBack, call.losses != losses { world.met(.returnedAfterLoss) }
+            if isBack { world.count(service: call.record.received > 0 ? .streamRepeated : .callRepeated) }
+            if isBack, call.losses != losses { world.count(service: .returnedAfterLoss) }
             if !repeatsVerbatim { call.record.answered = answered }
             send(call)
             if call.isCancelled { sendDemand(call) }
-            if world.random.happens(300) { link.flush() }
+            if world.random.happens(300) { closeFrame() }
         }
     }
 
-    func disconnected() {
-        guard !isDurable else { return }
-        hasLeft = true
-        world.plan(after: .zero) { [link] in link.cut() }
-    }
-
-    func leave() {
-        if hasLeft { return }
-        world.note("client \(session) leaves")
-        hasLeft = true
-        link.sayGoodbye()
-    }
-
-    /// - Parameter time: nil if it has crashed.
-    func cutOff(for time: Interval?) {
-        world.note("client \(session) " + (time == nil ? "crashes" : "is cut off"))
-        link.cut()
-        guard let time, isDurable else { return hasLeft = true }
-        link.search(after: time)
-    }
+    /// Its calls refer to it.
+    override func ended() { open = [] }
 }

@@ -105,7 +105,7 @@ extension EncodedValue {
 
     static func label(ofArgument argument: UInt64) -> UInt64 { argument >> 24 }
 
-    /// The definition and the digest that `ReturningWorker` expects of a job.
+    /// The definition and the digest that every stored function has.
     static let function = EncodedValue(.neutral, [0xa1, 0x66])
     static let digest = NeutralValue.bytes(
         [1] + [UInt8](repeating: 0, count: FunctionDefinition.digestBytes - 1))

@@ -6,7 +6,7 @@ import TaskModel
 import Wire
 
 final class TopicWorkload: ServiceWorkload {
-    private unowned let world: ServiceWorld
+    unowned let owner: ServicesWorkload
     private var publishers: [UInt64: SessionID] = [:]
     /// The labels in the order of the store, and the last one of each publisher.
     private var log: [UInt64] = []
@@ -18,7 +18,7 @@ final class TopicWorkload: ServiceWorkload {
     private var possessions: [(call: SimulatedCall, Possession)] = []
     private var publishes: [SimulatedCall] = []
 
-    init(_ world: ServiceWorld) { self.world = world }
+    init(_ owner: ServicesWorkload) { self.owner = owner }
 
     func act(as user: ServiceUser) {
         if subscriptions.isEmpty || world.random.happens(200) {
@@ -34,7 +34,7 @@ final class TopicWorkload: ServiceWorkload {
         let audience = possessions
         let call = user.call("topics", "publish", "news", values: labels.map { EncodedValue(label: $0) }) {
             [self] _, reply in
-            let isHeard = audience.contains { !$0.call.isCancelled && world.referee.isCertain($0.1) }
+            let isHeard = audience.contains { !$0.call.isCancelled && owner.auditor.isCertain($0.1) }
             guard !reply.isError, isHeard || reply.value.number > 0 else { return }
             world.expect(labels.allSatisfy(log.contains), "the confirmed messages \(labels) are not stored")
         }
@@ -61,13 +61,13 @@ final class TopicWorkload: ServiceWorkload {
             if reply.failure == .lost, !call.isCancelled,
                 let held = possessions.first(where: { $0.call === call })
             {
-                world.referee.expectEnded(held.1, "\(call) has lost its subscription without a reason")
+                owner.auditor.expectEnded(held.1, "\(call) has lost its subscription without a reason")
             }
             if reply.isError { return }
-            world.plan(after: world.aWhile()) { user.client.demand(window, of: call) }
+            world.plan(after: owner.aWhile()) { user.client.demand(window, of: call) }
             if call.record.received == 1 { return possessions.append((call, Possession(call))) }
             let end = position(of: call)
-            world.met(reply.value.number > 0 ? .messageMissed : .messageHeard)
+            world.count(service: reply.value.number > 0 ? .messageMissed : .messageHeard)
             world.expect(
                 reply.value.number == 0 || !holdsBack, "\(call) misses messages, and publishers wait for it")
             world.expect(
@@ -76,7 +76,7 @@ final class TopicWorkload: ServiceWorkload {
                 "\(call) gets the wrong messages, or the wrong number of missed ones")
         }
         subscriptions.append(call)
-        if world.random.happens(200) { world.plan(after: world.aWhile()) { call.cancel() } }
+        if world.random.happens(200) { world.plan(after: owner.aWhile()) { call.cancel() } }
     }
 
     /// The first place in the log of which a subscriber has not heard.

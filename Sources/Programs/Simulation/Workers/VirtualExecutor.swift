@@ -1,342 +1,314 @@
+import ObjectStore
+import Posix
+import SessionTransport
 import TaskModel
+import Wire
 import WorkerCore
+import WorkerServer
+import ZeroMQ
 
-/// A child process of a worker. In each seat, it runs tasks one after the other, in the order in which it
-/// receives them (`VirtualRuns.swift`). Its socket preserves the order in both directions, and what it wrote
-/// arrives before the message about its end.
-final class VirtualExecutor {
-    enum Phase {
-        case absent, starting, ready, dead
+/// One process of an executor, which speaks the executors' protocol with a production worker. Its socket
+/// preserves the order in both directions, and what it wrote arrives before its end is known.
+/// `VirtualRuns.swift` has how it runs attempts.
+final class VirtualExecutor: ExecutorChild {
+    enum Phase { case starting, ready, dead }
+
+    /// What waits for the attempts before it.
+    enum Request {
+        case definition(ReceivedRecord)
+        case run(Attempt)
+
+        var attempt: Attempt? { if case .run(let attempt) = self { attempt } else { nil } }
+    }
+
+    /// The failed starts of an executor since its last successful one.
+    struct Failures {
+        var count = 0
+        /// When the worker learnt of the last one.
+        var at = Instant.origin
+        var hasHung = false
     }
 
     unowned let worker: WorkerNode
-    let place: Int
+    let index: ExecutorIndex
     let kind: ExecutorKind
-    private let workerGeneration: Int
-    private var generation = 0
-    private(set) var phase = Phase.absent
-    /// What each seat is running.
-    var seats: [VirtualRun?]
-    /// The seats whose attempt has given up its slot. Attempts that follow it there run in the same
-    /// additional slot.
-    var aside: Set<Int> = []
-    /// Since when these seats wait, and what has run there, including the attempt that waits.
-    var asideRuns: [Int: (since: Instant, attempts: Set<AttemptID>)] = [:]
-    /// Whether an additional slot has ended here, and the worker does not know it yet.
-    var hasWaited = false
-    /// How many attempts each seat was sent and has neither ended nor returned.
-    private(set) var unanswered: [Int]
-    var queue: [ExecutorRequest] = []
+    let seats: Int
+    private(set) var phase = Phase.starting
+    private(set) var failures: Failures
+    var queue: [Request] = []
+    var runs: [Run] = []
     var known = KnownToExecutor()
-    /// What was written and not read yet, also to earlier processes in this place.
-    private var inSocket: [(generation: Int, request: ExecutorRequest)] = []
+    var direct = DirectState()
+    /// All attempts that the worker has sent, and those that have neither ended nor been returned.
+    private(set) var written: [AttemptID: (seat: Int, session: SessionID)] = [:]
+    var unanswered: Set<AttemptID> = []
+    var additionalSlots = AdditionalSlots()
+    /// The latest values that are small enough to be passed on.
+    var recent: [(attempt: AttemptID, value: StoredValue)] = []
+    /// The values that wait for the rest of their bundle. They outlive the process, in its journal.
+    var gathered: [AttemptEnd] = []
+    /// What its first attempt has bound it to.
+    var binding: (devices: UInt64, owner: ExecutorOwner?)?
+    var lastTask = TaskID(session: SessionID(0), sequence: 0)
+    /// The attempt about which the worker asks.
+    var probed: AttemptID?
+
     /// The session whose initializer has crashed the process, or hangs in it.
     var initializing: SessionID?
-    /// The latest attempts whose values are small enough to be passed on.
-    var recent: [AttemptID] = []
-    /// Counts the beginnings and ends of runs.
-    var runs: UInt64 = 0
-    /// Whether it starts nothing more.
+    /// Whether it starts nothing more, and whether it will say so when it runs nothing.
     var isHung = false
-    /// Whether it will say so when it runs nothing.
     var isUnfit = false
+    private(set) var isBroken = false
+    private(set) var exceedsMemory = false
     private(set) var pausedUntil = Instant.origin
-    /// The gpus that the process found when it first used them.
-    var devices: UInt64?
-    /// Whom the process serves: nil before the first attempt, and an owner of nil for everyone.
-    var owner: ExecutorOwner??
-    /// Whether it ended because of one of several attempts, and nobody knows which.
-    private(set) var leavesSuspects = false
+    /// Whether the worker knows why the process has ended, or believes so.
+    var isCauseKnown = false
+    /// Whether the worker has asked it to end.
+    var isRetired = false
     /// The seats that ran something when the process died. They were not about to start the next attempt.
-    private var diedRunning: Set<Int> = []
-    /// The attempts that were written to this process, with their seats.
-    private(set) var written: [AttemptID: Int] = [:]
-    /// Those that it has given back. They may run elsewhere now.
-    private(set) var returned: Set<AttemptID> = []
-    /// The number of failed starts since the last successful one, and when the worker was told about the
-    /// last of them.
-    private(set) var failedStarts = 0
-    private var failedAt = Instant.origin
-    private(set) var hasHungAtStart = false
+    private(set) var diedRunning: Set<Int> = []
+    /// Whether this process or the one before it was ready and ran nothing when it died.
+    private(set) var diedIdle: Bool
+
     private var wasReady = false
-    /// Whether the last process was ready and ran nothing when it died, and the last task that it had begun.
-    private(set) var diedIdle = false
-    var lastTask = TaskID(session: SessionID(0), sequence: 0)
-    /// The values that wait for the rest of their batch. They outlive the process, in its journal.
-    var gathered: [Report] = []
+    private var hasEnded = false
+    private var input: ArraySlice<[ReceivedRecord]> = []
+    private var output: [(bytes: [UInt8], attachments: [MessagePart])] = []
     private var lastRequest = Instant.origin
     private var lastMessage = Instant.origin
+    /// Only encodes records.
+    private let encoder = OutgoingLink()
+
     var world: World { worker.world }
+    var name: String { "executor \(worker.index).\(index.int)" }
+    var isBusy: Bool { !runs.isEmpty }
+    var hasOutput: Bool { !output.isEmpty }
 
-    init(worker: WorkerNode, place: Int, kind: ExecutorKind) {
-        self.worker = worker
-        self.kind = kind
-        self.place = place
-        workerGeneration = worker.generation
-        seats = Array(repeating: nil, count: worker.offer.kinds[kind]?.capacity ?? 0)
-        unanswered = Array(repeating: 0, count: seats.count)
-    }
-
+    /// Whether it is ready, or has ended and is not needed.
     var isFit: Bool {
-        switch phase {
-        case .absent, .ready: pausedUntil <= world.now && !queue.contains { $0.attempt != nil }
-        case .starting, .dead: false
-        }
-    }
-    /// Ends a hang, because a worker cannot notice that an idle executor hangs.
-    func recover() {
-        isHung = false
-        if phase == .ready { initializing = nil }
-        runNext()
-    }
-    var state: String { isHung ? "hung" : "\(phase)" }
-    func isRunning(_ run: UInt64, of generation: Int) -> Bool {
-        generation == self.generation && phase == .ready && seats.contains { $0?.number == run }
-    }
-    var isBusy: Bool { seats.contains { $0 != nil } }
-
-    /// What it is doing in the seat of this attempt.
-    func activity(at attempt: AttemptID) -> ExecutorActivity {
-        if let seat = written[attempt], seats[seat] != nil { return .attempt }
-        return isHung && initializing != nil ? .initializer : .nothing
+        phase == .ready ? pausedUntil <= world.now && unanswered.isEmpty : wasReady && hasEnded
     }
 
-    var address: ExecutorAddress {
-        ExecutorAddress(
-            worker: worker.index, workerGeneration: workerGeneration, place: place, generation: generation)
+    /// Describes what the process keeps when all clients have left; nil if it keeps nothing.
+    var leftovers: String? {
+        guard phase == .ready, !isHung else { return nil }
+        if binding?.owner != nil { return "\(name) outlives its owner" }
+        return known.isEmpty ? nil : "\(name) still keeps definitions"
     }
 
     // MARK: Start and end
 
-    func start() {
+    init(
+        _ index: ExecutorIndex, _ kind: ExecutorKind, of worker: WorkerNode,
+        replacing previous: VirtualExecutor?
+    ) {
+        self.index = index
+        self.kind = kind
+        self.worker = worker
+        seats = worker.offer.kinds[kind]?.capacity ?? 0
+        failures = previous?.failures ?? Failures()
+        diedIdle = previous?.diedIdle ?? false
         judgeStart()
-        generation += 1
-        written.removeAll()
-        returned.removeAll()
-        // The new process has a new socket.
-        lastRequest = world.now
-        phase = .starting
-        wasReady = false
-        isHung = false
-        isUnfit = false
-        aside.removeAll()
-        hasWaited = false
-        unanswered = Array(repeating: 0, count: seats.count)
-        pausedUntil = .origin
-        diedRunning.removeAll()
-        runs = 0
-        recent.removeAll()
-        devices = nil
-        owner = nil
-        leavesSuspects = false
-        known = KnownToExecutor()
-        initializing = nil
-        lastRequest = .origin
-        // The worker first reads what the previous process wrote.
-        var delay = world.random.interval(.milliseconds(5), .milliseconds(80))
+        let delay = world.draw(world.setting.executorStart)
         let isSick = world.now < worker.sickUntil && world.faults.has(.sickWorker)
         if isSick || world.faultOccurs(.executorStartFailure) {
-            // This takes a minute, in which nothing else would happen.
-            if !isSick, !world.setting.theme.isDense, world.random.happens(200) { return }
-            phase = .dead
-            send(.died, after: delay)
-            return
+            if !isSick, world.setting.mayHangAtStart, world.random.happens(200) { return }
+            end(after: delay)
+        } else {
+            world.plan(after: delay * worker.slowness) { [self] in becomeReady() }
         }
-        delay = delay * world.slowness(of: worker.index)
-        send(.ready, after: delay)
+    }
+
+    private func becomeReady() {
+        guard phase == .starting else { return }
+        (phase, wasReady, failures) = (.ready, true, Failures())
+        let fields = [
+            Field("wire", .unsigned(UInt64(ProtocolVersion.highest))), Field("hosts", .flag(true)),
+            Field("python", .string("3.11")), Field("functions", .string(ClientFunction.name)),
+        ]
+        send(.ready, within: .zero) { $0.writer.list(fields) }
     }
 
     /// Checks that the worker waits after a failed start, for longer each time, but not longer than
     /// necessary.
     private func judgeStart() {
-        guard failedStarts > 0 else { return }
-        let doubled = Limits.executorRestartDelayMin * (1 << Int64(min(failedStarts - 1, 20)))
+        guard failures.count > 0 else { return }
+        let doubled = Limits.executorRestartDelayMin * (1 << Int64(min(failures.count - 1, 20)))
         let delay = min(doubled, Limits.executorRestartDelayMax)
-        if world.now - failedAt < delay.atLeast {
-            world.complain("an executor is started at once after \(failedStarts) starts that failed", nil)
-        }
-        // The worker's loop has had a turn since then, and has not started the executor.
-        if worker.turnBefore > failedAt + delay.atMost + .milliseconds(1) {
-            world.complain("an executor is started only long after a start that failed", nil)
-        }
+        world.expect(
+            world.now - failures.at >= delay.atLeast,
+            "an executor is started at once after \(failures.count) starts that failed")
+        world.expect(
+            worker.turnBefore <= failures.at + delay.atMost + .milliseconds(1),
+            "an executor is started only long after a start that failed")
     }
 
-    /// The worker was told that the process has ended.
-    func endIsKnown() {
-        failedAt = world.now
-        // Unless the worker starts it again at once, it is not needed.
-        if wasReady { phase = .absent } else { failedStarts += 1 }
+    func kill() {
+        if !wasReady { failures.hasHung = true }
+        die()
     }
 
-    /// The worker kills the process. What the process has not written yet is lost.
-    func kill(_ cause: KillCause) {
-        if !wasReady { hasHungAtStart = true }
-        if phase != .dead, phase != .absent { die() }
-        switch cause {
-        case .memory, .broken: break
-        // The worker knows the reason, or believes so if the process had just died by itself.
-        case .stop, .start, .initializer, .hung, .retired: leavesSuspects = false
+    func die() {
+        guard phase != .dead else { return }
+        if direct.unannounced != nil { world.count(actor: .directCallCrashed) }
+        // The worker finds these in the journal.
+        announce()
+        sendGathered()
+        diedIdle = runs.isEmpty && phase == .ready
+        diedRunning = Set(runs.map(\.seat))
+        for run in runs {
+            world.note("\(name) dies with \(run.id)")
+            run.tell(.executorDied(ranOthers: runs.count > 1))
         }
+        for attempt in unanswered where !diedRunning.contains(written[attempt]?.seat ?? 0) {
+            worker.tell(.neverBegins(attempt))
+        }
+        let delays: [Interval] = [.milliseconds(20), .milliseconds(300), .seconds(8)]
+        end(after: world.faultOccurs(.slowDeath) ? world.random.element(of: delays) : .microseconds(200))
+    }
+
+    private func end(after delay: Interval) {
+        (phase, runs, queue, recent) = (.dead, [], [], [])
+        arrive(after: delay) { $0.hasEnded = true }
     }
 
     /// The process ends together with its worker.
     func vanish() {
-        for case let run? in seats {
-            world.auditor.runVanished(run.assignment, on: worker.index, isAlone: false)
-        }
-        phase = .dead
-        removeAll()
+        for run in runs { run.tell(.workerEnded) }
+        _ = direct.unannounced.take()?.answer(.mayHaveBegun)
+        (phase, runs, queue, recent) = (.dead, [], [], [])
     }
 
-    /// The process uses too much memory, because of a running attempt or an earlier one.
-    func exceedMemory() {
-        for case let run? in seats { world.auditor.memoryExceeded(run.assignment.attempt) }
+    func reap() -> ExitStatus? {
+        guard hasEnded else { return nil }
+        if !wasReady { (failures.count, failures.at) = (failures.count + 1, world.now) }
+        return .code(1)
     }
 
-    func die() {
-        let running = seats.count { $0 != nil }
-        diedIdle = running == 0 && phase == .ready
-        leavesSuspects = running > 1 && initializing == nil
-        for (seat, run) in seats.enumerated() {
-            guard let run else { continue }
-            diedRunning.insert(seat)
-            noteEnd(of: run)
-            world.note(run.assignment.attempt.task, at: worker.index) {
-                "executor \(worker.index).\(place) died with it"
-            }
-            world.auditor.runVanished(run.assignment, on: worker.index, isAlone: running == 1)
-        }
-        for request in queue { neverBegins(request) }
-        // With several seats, the worker cannot tell that these were not read, and may blame them at once.
-        if seats.count > 1 {
-            for unread in inSocket where unread.generation == generation { neverBegins(unread.request) }
-            inSocket.removeAll { $0.generation == generation }
-        }
-        phase = .dead
-        removeAll()
-        var delay = Interval.microseconds(200)
-        if world.faultOccurs(.slowDeath) {
-            delay = delay + world.random.element(of: [.milliseconds(20), .milliseconds(300), .seconds(8)])
-        }
-        send(.died, after: delay)
-    }
-
-    private func removeAll() {
-        for seat in seats.indices { seats[seat] = nil }
-        queue.removeAll()
-    }
-
-    // MARK: Pauses
+    // MARK: Faults
 
     /// Pauses the process. It can still be killed.
-    func pause(until instant: Instant) {
-        let begin = max(world.now, pausedUntil)
-        guard instant > begin else { return }
-        for seat in seats.indices {
-            guard let paused = seats[seat]?.pausedTime else { continue }
-            seats[seat]?.pausedTime = paused + (instant - begin)
-        }
-        pausedUntil = instant
+    func pause(for time: Interval) {
+        let (begin, end) = (max(world.now, pausedUntil), world.now + time)
+        guard end > begin else { return }
+        for run in runs { run.pausedTime = run.pausedTime + (end - begin) }
+        pausedUntil = end
     }
 
-    // MARK: The socket
-
-    func write(_ assignment: Assignment, to seat: Seat, isBatched: Bool) {
-        var marked = assignment
-        marked.isBatched = isBatched
-        write(.run(marked, seat: Int(seat.number)))
+    /// The process makes no more progress, until its worker measures it and kills it.
+    func exceedMemory() {
+        exceedsMemory = true
+        pause(for: ClusterSetting.never)
     }
 
-    func write(_ request: ExecutorRequest) {
-        if case .run(let assignment, let seat) = request {
-            written[assignment.attempt] = seat
-            returned.remove(assignment.attempt)
-            if seat >= seats.count {
-                let text = "a process is sent an attempt for seat \(seat), and it has \(seats.count)"
-                return world.complain(text, assignment.attempt.task)
-            }
-            unanswered[seat] += 1
-        }
-        guard phase != .dead else { return neverBegins(request) }
-        lastRequest = max(
-            lastRequest, world.now + world.random.interval(.microseconds(5), world.setting.socketDelay))
-        inSocket.append((generation, request))
-        world.queue.plan(.toExecutor(address, request), at: lastRequest)
+    func breakProtocol() {
+        guard pausedUntil <= world.now else { return }
+        isBroken = true
+        send(.shutdown) { _ in }
+        pause(for: ClusterSetting.never)
     }
 
-    func sendGathered() {
-        for report in exchange(&gathered, with: []) { send(.finished(report), after: .microseconds(5)) }
+    /// Ends a hang, because a worker cannot notice that an idle executor hangs.
+    func recover() {
+        guard phase == .ready else { return }
+        (isHung, initializing) = (false, nil)
+        proceed()
     }
 
-    func send(_ message: ExecutorMessage, after delay: Interval) {
-        if !gathered.isEmpty { sendGathered() }
+    // MARK: To the worker
+
+    func send(
+        _ type: RecordType, flags: UInt8 = 0, within time: Interval = .microseconds(40),
+        _ body: (OutgoingLink) -> Void
+    ) {
+        sendGathered()
+        encoder.beginRecord(type, flags: flags)
+        body(encoder)
+        encoder.endRecord()
+        arrive(after: world.upTo(time)) { [record = encoder.lastRecord] in $0.output.append(record) }
+    }
+
+    func sendGathered() { for end in exchange(&gathered, with: []) { send(.workerFinished, end.write) } }
+
+    private func arrive(after delay: Interval, _ change: @escaping (VirtualExecutor) -> Void) {
         lastMessage = max(lastMessage, world.now + delay)
-        world.queue.plan(.fromExecutor(address, message), at: lastMessage)
-    }
-
-    func giveBack(_ attempt: AttemptID) {
-        answered(attempt)
-        returned.insert(attempt)
-        send(.returned(attempt), after: .microseconds(20))
-    }
-
-    /// The attempt has ended or is returned. With the last one, the seat's additional slot ends.
-    func answered(_ attempt: AttemptID) {
-        guard let seat = written[attempt] else { return }
-        unanswered[seat] -= 1
-        if unanswered[seat] == 0, aside.remove(seat) != nil { hasWaited = true }
-    }
-
-    /// A message has arrived at the worker.
-    func received(_ message: ExecutorMessage, of generation: Int) {
-        guard generation == self.generation else { return }
-        if case .ready = message {
-            guard phase == .starting else { return }
-            phase = .ready
-            wasReady = true
-            (failedStarts, hasHungAtStart) = (0, false)
+        world.plan(at: lastMessage) { [self] in
+            change(self)
+            worker.wake()
         }
-        worker.messages.append((place, message))
-        worker.wake()
     }
 
-    /// Reads the oldest request in the socket. Pauses postpone the events, and may change their order.
-    func take(_ planned: ExecutorRequest, of generation: Int) {
-        let isAlive = generation == self.generation && phase == .ready
-        if isAlive, pausedUntil > world.now {
-            lastRequest = max(lastRequest, pausedUntil)
-            return world.queue.plan(.toExecutor(address, planned), at: pausedUntil)
+    func read(into input: inout ExecutorInput) -> Transferred {
+        let records = exchange(&output, with: [])
+        for record in records { input.append(record.bytes, record.attachments) }
+        return records.isEmpty ? .wouldBlock : .bytes(records.reduce(0) { $0 + $1.bytes.count })
+    }
+
+    /// Only the header; see "The executor's socket" in docs/internals/wire-protocol.md.
+    func readJournal(at position: Int, count: Int) -> [UInt8] {
+        let seat = probed.flatMap { written[$0]?.seat }
+        let isActive =
+            phase == .dead ? !diedRunning.isEmpty && initializing == nil : runs.contains { $0.seat == seat }
+        let activity: UInt64 = isActive ? 2 : initializing == nil ? 1 : 3
+        return [
+            0, activity, initializing?.rawValue ?? 0, lastTask.session.rawValue, lastTask.sequence, 0, 0, 0,
+        ].flatMap(\.bytes)
+    }
+
+    // MARK: From the worker
+
+    /// The worker writes this attempt in its present turn.
+    func expect(_ attempt: AttemptID, in seat: Int, assignedIn session: SessionID) {
+        world.note("\(worker.name) sends \(attempt) to \(name)")
+        world.expect(seat < seats, "\(name) has no seat \(seat)", attempt.task)
+        written[attempt] = (seat, session)
+        unanswered.insert(attempt)
+        additionalSlots.returned.remove(attempt)
+        if phase == .dead, !diedRunning.contains(seat) { worker.tell(.neverBegins(attempt)) }
+    }
+
+    func flush(_ output: inout ExecutorOutput) -> Bool {
+        let parts = output.takeParts()
+        world.attempt { input.append(try Self.records(in: parts)) }
+        lastRequest = max(lastRequest, world.now + world.draw(.microseconds(5)...world.setting.socketDelay))
+        world.plan(at: lastRequest, readSocket)
+        return true
+    }
+
+    private func readSocket() {
+        guard phase != .dead else { return }
+        guard pausedUntil <= world.now else { return world.plan(at: pausedUntil, readSocket) }
+        for record in input.popFirst() ?? [] where phase != .dead { world.attempt { try take(record) } }
+    }
+
+    /// Each record is followed by the length and the bytes of each of its attachments.
+    private static func records(in all: [MessagePart]) throws -> [ReceivedRecord] {
+        var parts = all[...]
+        var (bytes, records) = (ArraySlice<UInt8>(), [ReceivedRecord]())
+        func take(_ count: Int) -> [UInt8] {
+            if bytes.isEmpty, count > 0 { bytes = parts.removeFirst().message.bytes[...] }
+            defer { bytes.removeFirst(count) }
+            return Array(bytes.prefix(count))
         }
-        guard let oldest = inSocket.firstIndex(where: { $0.generation == generation }) else { return }
-        let request = inSocket.remove(at: oldest).request
-        guard isAlive else { return neverBegins(request) }
-        switch request {
-        case .run, .define, .setUp, .forgetFunction, .forgetSession:
-            queue.append(request)
-            runNext()
-        case .retract(let attempt):
-            sendGathered()
-            guard let position = queue.firstIndex(where: { $0.attempt == attempt }) else {
-                return world.coverage.count(.retractedTooLate)
+        while !bytes.isEmpty || !parts.isEmpty {
+            let header = take(Record.headerBytes)
+            let record = header + take(Int(header.number(at: 4, bytes: 4)))
+            let attachments = (0..<header.number(at: 2, bytes: 2)).map { _ in
+                let count = Int(take(8).number(at: 0))
+                return bytes.isEmpty && count > 0
+                    ? parts.removeFirst() : MessagePart(Message(copying: take(count)))
             }
-            queue.remove(at: position)
-            giveBack(attempt)
-        case .stop(let attempt, let timedOut):
-            sendGathered()
-            stop(attempt, timedOut: timedOut)
+            records.append(try ReceivedRecord(record, attachments))
         }
+        return records
     }
 
-    private func neverBegins(_ request: ExecutorRequest) {
-        switch request {
-        case .run(let assignment, let seat):
-            if !diedRunning.contains(seat) { world.auditor.runNeverBegan(assignment.attempt) }
-        case .retract, .stop, .define, .setUp, .forgetFunction, .forgetSession: return
-        }
-    }
+    // MARK: What only a real process has
 
-    func runEnds(_ number: UInt64, of generation: Int) {
-        guard generation == self.generation, phase == .ready else { return }
-        if let seat = seats.firstIndex(where: { $0?.number == number }) { runEnds(in: seat) }
-    }
+    var id: Int32 { 0 }
+    var descriptors: (socket: Int32, end: Int32) { (-1, -1) }
+    func residentBytes(ofTree: Bool) -> UInt64 { ofTree && exceedsMemory ? .max : 0 }
+    func showOutputIfAsked() {}
+    func output(_ kind: OutcomePart, from position: Int) -> (position: Int, bytes: [UInt8]) { (position, []) }
+    func outputTail(_ kind: OutcomePart, from start: Int, bytesMax: Int) -> [UInt8] { [] }
 }

@@ -1,297 +1,228 @@
-// How an executor runs tasks, and what their functions do.
+// How an executor runs attempts. In each seat it runs one after the other, in the order in which it receives
+// them. An actor or a pool keeps its seat, and runs its guests; see docs/internals/shared-executors.md. The
+// workload of a task decides what its function does.
 
+import ObjectStore
+import SessionTransport
 import TaskModel
-import WorkerCore
+import Wire
 
-/// One run of an attempt in a seat of an executor.
-struct VirtualRun {
-    let assignment: Assignment
-    /// Distinguishes the run from others of the same process.
-    let number: UInt64
+/// One run of an attempt in an executor.
+final class Run {
+    let attempt: Attempt
+    /// Nil once the run has ended.
+    var executor: VirtualExecutor? { process?.runs.contains { $0 === self } == true ? process : nil }
+    unowned let worker: WorkerNode
+    /// The session of the worker in which the attempt was assigned.
+    let session: SessionID
+    let seat: Int
     let since: Instant
-    /// Whether the process will crash during the run because of a fault.
-    var isFatal = false
-    /// When the worker must have killed the process at the latest, because the attempt ignores that it was
-    /// stopped.
-    var killDue = Instant.distantFuture
+    /// See `ClientFunction.identity`.
+    let function: UInt64?
+    /// Whether the function ignores the exception that is raised to stop it.
+    var isStubborn = false
     /// When the process was told to stop the attempt.
-    var stopped = Instant.distantFuture
-    /// How long the run has been paused.
+    fileprivate(set) var stopped = Instant.distantFuture
+    /// For how long the run has been paused since its last step was planned.
     var pausedTime = Interval.zero
+    /// Whether it takes guests.
+    fileprivate(set) var isHosting = false
+    private weak var process: VirtualExecutor?
+
+    fileprivate init(_ attempt: Attempt, in executor: VirtualExecutor) {
+        self.attempt = attempt
+        process = executor
+        worker = executor.worker
+        (seat, session) = executor.written[attempt.id] ?? (0, executor.worker.session)
+        since = executor.world.now
+        function = executor.known.function(of: attempt)
+    }
+
+    var id: AttemptID { attempt.id }
+    var isRunning: Bool { executor != nil }
+
+    /// Plans the next step of the function. Pauses of the process delay it, and the end of the run cancels
+    /// it.
+    func after(_ time: Interval, _ step: @escaping () -> Void) {
+        worker.world.plan(after: time) { [self] in
+            guard isRunning else { return }
+            if pausedTime > .zero { after(exchange(&pausedTime, with: .zero), step) } else { step() }
+        }
+    }
+
+    /// - Parameter ran: the time that the executor reports; nil for the true one.
+    func finish(
+        _ status: OutcomeStatus, _ reason: OutcomeReason = .none, _ value: StoredValue? = nil,
+        ran: Interval? = nil
+    ) {
+        executor?.finish(self, AttemptEnd(id, status, reason, value, ran: ran ?? worker.world.now - since))
+    }
+
+    /// The constructor of an actor has returned, or a pool has started.
+    func beginHosting() {
+        isHosting = true
+        executor?.send(.workerStarted) { $0.writer.list(id) }
+        if attempt.head.mode == .actorHost { executor?.listen(as: id) }
+        executor?.proceed()
+    }
+
+    func tell(_ step: RunStep) { worker.world.workload(of: id.task.session)?.observe(step, of: self) }
 }
 
 extension VirtualExecutor {
-    func stop(_ attempt: AttemptID, timedOut: Bool) {
-        if let position = queue.firstIndex(where: { $0.attempt == attempt }) {
-            queue.remove(at: position)
-            return giveBack(attempt)
+    var host: Run? { runs.first(where: \.isHosting) }
+
+    func take(_ record: ReceivedRecord) throws {
+        announce()
+        switch record.type {
+        case .greeting, .devices: return
+        case .shutdown: return die()
+        case .assign: queue.append(.run(try Attempt(record)))
+        case .directAttempt: try answer(inquiry: record)
+        case .retract, .stop:
+            sendGathered()
+            let attempt = try record.attempts[0]
+            if let position = queue.firstIndex(where: { $0.attempt?.id == attempt }) {
+                queue.remove(at: position)
+                guard record.type == .stop else { return giveBack(attempt) }
+                answered(attempt)
+                send(.workerFinished, AttemptEnd(stopped: attempt, timedOut: record.flags == 1).write)
+            } else if record.type == .retract {
+                world.coverage.count(.retractedTooLate)
+            } else if let run = runs.first(where: { $0.id == attempt }) {
+                stop(run, timedOut: record.flags == 1)
+            }
+        case _: queue.append(.definition(record))
         }
-        guard let seat = seats.firstIndex(where: { $0?.assignment.attempt == attempt }), var run = seats[seat]
-        else { return }
+        proceed()
+    }
+
+    private func stop(_ run: Run, timedOut: Bool) {
         run.stopped = min(run.stopped, world.now)
-        let spec = run.assignment.spec
-        world.auditor.stopArrived(run.assignment, timedOut: timedOut, ran: world.now - run.since)
-        if spec.isStubborn {
-            world.note(attempt.task) { "its function swallows the exception" }
-            let grace = Interval(nanoseconds: spec.grace.nanoseconds / 94 * 100)
-            run.killDue = min(run.killDue, world.now + grace + .milliseconds(1))
-        }
-        seats[seat] = run
-        if spec.isStubborn { return }
-        let status: OutcomeStatus = timedOut ? .timedOut : .cancelled
-        finish(seat, status, timedOut ? .executionTimeout : .clientRequest, value: nil)
+        run.tell(.stopArrived(timedOut: timedOut))
+        if run.isStubborn || run.isHosting { return world.note("\(run.id) is stopped, and goes on") }
+        finish(run, AttemptEnd(stopped: run.id, timedOut: timedOut))
     }
 
-    /// If this attempt was sent here, its seat belongs to an additional slot from now on. The attempt may
-    /// have ended, and the next one begun, before the worker knew that it waits.
-    func stepAside(_ attempt: AttemptID) {
-        guard let seat = written[attempt], !returned.contains(attempt) else { return }
-        // The answer is still on its way, so for the worker the wait only begins.
-        if unanswered[seat] == 0 { hasWaited = true }
-        guard unanswered[seat] > 0, aside.insert(seat).inserted else { return }
-        asideRuns[seat] = (world.now, [attempt])
-        if let run = seats[seat] { asideRuns[seat]?.attempts.insert(run.assignment.attempt) }
-        if let run = seats[seat] { world.auditor.steppedAside(run.assignment, on: worker.index) }
-    }
-
-    /// A follower was sent while its predecessor's answer was on its way, so the additional slot goes on.
-    func stayAside(_ follower: Assignment) {
-        guard let predecessor = follower.predecessor, let seat = written[follower.attempt] else { return }
-        if aside.insert(seat).inserted { asideRuns[seat] = (world.now, [predecessor]) }
+    private func giveBack(_ attempt: AttemptID) {
+        answered(attempt)
+        additionalSlots.returned.insert(attempt)
+        send(.returned) { $0.writer.list(attempt) }
     }
 
     // MARK: Beginning
 
-    func runNext() {
-        for seat in seats.indices { runNext(in: seat) }
-    }
-
-    private func runNext(in seat: Int) {
-        guard seats[seat] == nil else { return }
-        guard !isHung, let assignment = takeNext(in: seat) else { return }
-        if runs > 0, world.faultOccurs(.executorHang) {
-            // An earlier task has left the process in a bad state, so it does not start the next attempt.
-            isHung = true
-            queue.insert(.run(assignment, seat: seat), at: 0)
-            return
-        }
-        runs += 1
-        var run = VirtualRun(assignment: assignment, number: runs, since: world.now)
-        seats[seat] = run
-        lastTask = assignment.attempt.task
-        judgeBeginning(of: assignment, in: seat)
-        var duration = ordinaryDuration(of: assignment.spec) * world.slowness(of: worker.index)
-        if assignment.isConversion { duration = .microseconds(150) }
-        if world.faultOccurs(.executorCrash) {
-            duration = Interval(nanoseconds: duration.nanoseconds / 3)
-            run.isFatal = true
-            seats[seat] = run
-        }
-        let behaves = !assignment.isConversion && !run.isFatal
-        if assignment.spec.behaviour == .parent, behaves {
-            return world.beganParent(assignment, in: address, run: run.number)
-        }
-        if assignment.spec.behaviour == .endless, behaves { return }
-        world.queue.plan(.runEnds(address, run: run.number), at: world.now + duration)
-    }
-
-    private func judgeBeginning(of assignment: Assignment, in seat: Int) {
-        let task = assignment.attempt.task
-        world.note(task, at: worker.index) {
-            "executor \(worker.index).\(place) runs attempt \(assignment.attempt.number)"
-        }
-        world.auditor.runStarted(assignment, on: worker.index, isAside: aside.contains(seat))
-        worker.judgeBeginning(of: assignment, since: pausedUntil)
-        judgeWaitingAside(assignment, in: seat)
-        if assignment.holder != worker.session {
-            world.complain("an executor starts an attempt that its worker's session lacks", task)
-        }
-        if devices ?? assignment.devices != assignment.devices {
-            world.complain("a process is given other gpus than it found before", task)
-        }
-        devices = assignment.devices
-        judgeCompany(of: task)
-        let initializers = kind == .python ? world.initializers(of: task.session) : 0
-        if let lacking = known.lacks(for: assignment, initializers: initializers) {
-            world.complain("an executor runs a task and \(lacking)", task)
-        }
-    }
-
-    /// Checks with whom a task shares its process.
-    private func judgeCompany(of task: TaskID) {
-        let wanted = world.setting.owner(of: task.session)
-        if (owner ?? wanted) != wanted { world.complain("a process serves somebody beside its owner", task) }
-        owner = .some(wanted)
-        if wanted != nil { world.coverage.count(.owned) }
-        let tasks = seats.compactMap { $0?.assignment.attempt.task }
-        let isSuspect = tasks.contains { worker.suspects.contains($0) }
-        if tasks.count > 1 { world.coverage.count(.seatsShared) }
-        if isSuspect, tasks.count == 1 { world.coverage.count(.suspectAlone) }
-        if isSuspect, tasks.count > 1 {
-            world.complain("a task that may have ended a process runs beside others", task)
-        }
-    }
-
-    /// Performs all requests before the next attempt of this seat, and returns that attempt.
-    private func takeNext(in seat: Int) -> Assignment? {
+    /// Performs the requests that need not wait any longer.
+    func proceed() {
         var position = 0
-        while position < queue.count {
-            if let other = queue[position].seat, other != seat {
-                position += 1
-                continue
+        while phase == .ready, !isHung, position < queue.count, host != nil || runs.count < seats {
+            switch queue[position] {
+            case .definition(let record):
+                queue.remove(at: position)
+                world.attempt { try known.take(record) }
+                if record.type == .workerSetup { runInitializer(of: SessionID(record.body.number(at: 0))) }
+            case .run(let attempt) where mustWait(attempt): position += 1
+            case .run where binding != nil && world.faultOccurs(.executorHang):
+                // An earlier task has left the process in a bad state.
+                isHung = true
+            case .run(let attempt):
+                queue.remove(at: position)
+                if let whole = complete(attempt) { begin(whole) } else { giveBack(attempt.id) }
             }
-            let request = queue.remove(at: position)
-            if case .run(let assignment, _) = request {
-                if let whole = complete(assignment) { return whole }
-                giveBack(assignment.attempt)
-                continue
-            }
-            if let wrong = known.take(request) { world.complain(wrong, nil) }
-            guard case .setUp(let function) = request else { continue }
-            if !survivesInitializer(of: function.session) { return nil }
         }
-        return nil
+        if let host, host.stopped <= world.now, runs.count == 1 { host.finish(.cancelled, .clientRequest) }
     }
 
-    private func survivesInitializer(of session: SessionID) -> Bool {
-        if world.faultOccurs(.initializerHang) {
-            world.auditor.initializerCrashed(session)
-            initializing = session
-            isHung = true
-            return false
+    private func mustWait(_ attempt: Attempt) -> Bool {
+        guard let wanted = attempt.head.host else {
+            world.expect(host == nil, "an attempt waits behind a host", attempt.id.task)
+            return runs.contains { $0.seat == written[attempt.id]?.seat }
         }
-        if world.faultOccurs(.initializerCrash) {
-            world.note(nil, at: worker.index) { "executor \(worker.index).\(place) dies in an initializer" }
-            world.auditor.initializerCrashed(session)
-            initializing = session
-            die()
-            return false
-        }
-        return true
+        return takesGuests(of: wanted) && runs.count > host?.attempt.head.concurrency ?? 0
     }
 
-    /// Adds the value that is passed on from the attempt which this one follows; nil if the value is not
+    func takesGuests(of attempt: AttemptID) -> Bool { host?.id == attempt && host?.stopped == .distantFuture }
+
+    private func runInitializer(of session: SessionID) {
+        isHung = world.faultOccurs(.initializerHang)
+        guard isHung || world.faultOccurs(.initializerCrash) else { return }
+        world.note("\(name) \(isHung ? "hangs" : "dies") in an initializer")
+        world.clientSessions[session]?.hasInitializerFailed = true
+        initializing = session
+        if !isHung { die() }
+    }
+
+    /// Adds the value of the attempt that this one follows. Returns nil if that value or its host is not
     /// here.
-    private func complete(_ assignment: Assignment) -> Assignment? {
-        guard let predecessor = assignment.predecessor else { return assignment }
-        guard recent.contains(predecessor) else {
-            world.coverage.count(.followerReturned)
-            return nil
-        }
-        var whole = assignment
-        for position in whole.inputs.indices where whole.inputs[position].task == predecessor.task {
-            whole.inputs[position].value = Token(of: predecessor)
-        }
-        world.coverage.count(.followerRan)
+    private func complete(_ attempt: Attempt) -> Attempt? {
+        if let host = attempt.head.host, !takesGuests(of: host) { return nil }
+        guard let predecessor = attempt.head.predecessor else { return attempt }
+        let value = recent.last { $0.attempt == predecessor.attempt }?.value
+        world.coverage.count(value == nil ? .followerReturned : .followerRan)
+        guard let value else { return nil }
+        var whole = attempt
+        whole.payloads[1 + predecessor.dependency] = .value(value)
         return whole
+    }
+
+    func begin(_ attempt: Attempt) {
+        let run = Run(attempt, in: self)
+        runs.append(run)
+        lastTask = run.id.task
+        world.note("\(name) runs attempt \(run.id.number) of \(run.id.task)")
+        if attempt.head.mode.isHost, attempt.head.mode != .actorHost {
+            return run.after(.zero, run.beginHosting)
+        }
+        if direct.unannounced == nil { judgeBeginning(of: run) }
+        if let task = world.task(run.id.task) { task.starts += 1 }
+        world.workload(of: run.id.task.session)?.begin(run)
+    }
+
+    private func judgeBeginning(of run: Run) {
+        let (id, head) = (run.id.task, run.attempt.head)
+        world.expect(
+            run.function != nil, "an executor runs a task and its function was never defined there", id)
+        // The number of a function may be used again once its tasks have ended.
+        if let task = world.task(id), !task.hasOutcome {
+            world.expect(run.function == task.function.identity, "an attempt gets the wrong function", id)
+        }
+        guard head.host == nil else { return }
+        let initializers = kind == .python ? world.clientSessions[id.session]?.initializers ?? 0 : 0
+        world.expect(
+            known.initializers(of: id.session) >= initializers, "a task runs before its initializers", id)
+        let owner = worker.owner(of: id.session)
+        if owner != nil { world.coverage.count(.owned) }
+        guard let bound = exchange(&binding, with: (head.devices, owner)) else { return }
+        world.expect(bound.devices == head.devices, "a process is given other gpus than it found before", id)
+        world.expect(bound.owner == owner, "a process serves somebody beside its owner", id)
     }
 
     // MARK: Ending
 
-    func runEnds(in seat: Int) {
-        guard var run = seats[seat] else { return }
-        if run.pausedTime > .zero {
-            world.queue.plan(.runEnds(address, run: run.number), at: world.now + run.pausedTime)
-            run.pausedTime = .zero
-            seats[seat] = run
-            return
-        }
-        let running = run.assignment
-        if worker.turnBefore > run.killDue {
-            world.complain("a task that does not stop outlives its grace period", running.attempt.task)
-        }
-        if run.isFatal { return die() }
-        if running.isConversion {
-            if let source = running.inputs.first?.task, world.auditor.task(source)?.spec.isOpaque == true {
-                return finish(seat, .exception, .notSerializable, value: nil)
-            }
-            return finish(seat, .value, .none, value: running.inputs.first?.value, codec: .neutral)
-        }
-        if world.losesAttempt(on: worker.offer.engine) { return finish(seat, .lost, .workerLost, value: nil) }
-        if let engine, !engine.canLoad(running.spec) {
-            return finish(seat, .exception, .functionNotLoadable, value: nil)
-        }
-        let ordinal = world.auditor.runs(of: running.attempt.task)
-        switch running.spec.behaviour {
-        case .kills(let times) where ordinal <= times:
-            world.coverage.count(.poisonTask)
-            die()
-        case .killsWorker(let times) where ordinal <= times:
-            world.coverage.count(.poisonForWorkers)
-            worker.crash(closing: true)
-        case .exceedsMemory(let times) where ordinal <= times:
-            worker.injectFault(isMemory: true, at: place)
-        case .raises(let times) where ordinal <= times:
-            finish(seat, .exception, .none, value: nil)
-        case .unloadable(let times) where ordinal <= times:
-            finish(seat, .exception, .functionNotLoadable, value: nil)
-        case .notSerializable:
-            finish(seat, .exception, .notSerializable, value: nil)
-        case .value, .raises, .unloadable, .kills, .killsWorker, .exceedsMemory, .endless, .parent:
-            let value = Token(of: running.attempt)
-            finish(seat, .value, .none, value: value, codec: running.spec.codec)
-        }
-    }
-
-    /// The engine that its worker represents.
-    private var engine: Engine? {
-        worker.offer.engine == 0 ? nil : world.setting.engines[Int(worker.offer.engine)]
-    }
-
-    private var overhead: Interval { engine?.overhead ?? .zero }
-
-    private func ordinaryDuration(of spec: TaskSpec) -> Interval {
-        engine.map { $0.duration(of: spec) + $0.overhead } ?? spec.duration
-    }
-
-    func noteEnd(of run: VirtualRun) {
-        guard run.pausedTime == .zero, pausedUntil <= world.now, worker.pausedUntil <= world.now else {
-            return
-        }
-        let undisturbed = max(run.since, pausedUntil, worker.pausedUntil)
-        if run.stopped == .distantFuture { worker.judgeRunningOn(run.assignment, since: undisturbed) }
-        world.auditor.runIsOver(
-            run.assignment, since: undisturbed, stopped: run.stopped, on: worker.index)
-    }
-
-    private func finish(
-        _ seat: Int, _ status: OutcomeStatus, _ reason: OutcomeReason, value: Token?, codec: Codec = .raw
-    ) {
-        guard let run = seats[seat] else { return }
-        let running = run.assignment
-        let report = Report(
-            attempt: running.attempt, status: status, reason: reason, value: value, codec: codec,
-            ran: max(.zero, world.now - run.since + overhead * -1),
-            valueBytes: value == nil ? 0 : running.spec.valueBytes)
-        world.note(running.attempt.task, at: worker.index) {
-            "executor \(worker.index).\(place): \(status) \(reason)"
-        }
-        noteEnd(of: run)
-        world.auditor.runEnded(running, on: worker.index)
-        if value != nil, Int(running.spec.valueBytes) < Limits.handedOnValueBytesMax {
+    fileprivate func finish(_ run: Run, _ end: AttemptEnd) {
+        world.note("\(name) ends \(run.id): \(end.head.status), \(end.head.reason)")
+        run.tell(.ended(end.head.status, end.head.reason))
+        runs.removeAll { $0 === run }
+        answered(run.id)
+        recent.removeAll { $0.attempt == run.id }
+        if let value = end.payload.value, value.byteCount < Limits.handedOnValueBytesMax {
             if recent.count == Limits.handedOnValuesMax { recent.removeFirst() }
-            recent.append(running.attempt)
+            recent.append((run.id, value))
         }
-        seats[seat] = nil
-        answered(running.attempt)
-        runs += 1
-        if reason == .functionNotLoadable {
-            _ = world.auditor.update(running.attempt.task) { $0.runsNotLoaded += 1 }
-        }
-        if status == .value, case .run(let next, seat)? = queue.first, next.isBatched {
+        if end.head.status == .value, let next = queue.first?.attempt, next.flags & Record.mayGather != 0,
+            written[next.id]?.seat == run.seat
+        {
             world.coverage.count(.batched)
-            gathered.append(report)
-        } else {
-            send(.finished(report), after: world.random.interval(.microseconds(5), .microseconds(40)))
+            gathered.append(end)
+        } else if !answerDirectly(end) {
+            send(.workerFinished, end.write)
         }
-        if world.faultOccurs(.executorUnfit) {
-            isHung = true
-            isUnfit = true
-        }
+        if world.faultOccurs(.executorUnfit) { (isHung, isUnfit) = (true, true) }
         if isUnfit, !isBusy {
             isUnfit = false
-            send(.unfit, after: .microseconds(5))
+            // The reason is an empty text.
+            send(.failed) { $0.writer.uint64(0) }
         }
-        runNext()
+        proceed()
     }
 }

@@ -79,7 +79,10 @@ final class DirectCalls: Part {
         offers.review()
         if early.isEmpty, earlyWaits.isEmpty { return }
         // These reports are out of date, but may name values that have to be freed.
-        for attempt in Array(early.keys) + earlyWaits.keys where !mayBeDirect(attempt) {
+        let outdated = (Array(early.keys) + earlyWaits.keys).filter { !mayBeDirect($0) }
+        // The order of a dictionary differs between runs, and a simulated run has to be repeatable.
+        let key = { (attempt: AttemptID) in (attempt.task.session.rawValue, attempt.task.sequence) }
+        for attempt in outdated.sorted(by: { key($0) < key($1) }) {
             catchUp(on: attempt)
             tables.decideAgain()
         }

@@ -1,17 +1,25 @@
 // Lets clients call the executors of actors, and ends that; see docs/internals/direct-calls.md.
 
 import Logging
-import Posix
+package import Posix
 import SchedulerCore
 import SessionTransport
 import TaskModel
 import Wire
 
+/// The scheduler's connection to the executor of an actor, which takes direct calls while it is open.
+package protocol PermitSocket {
+    func endOutput()
+    func receive(into buffer: inout [UInt8]) -> Transferred
+}
+
+extension PacketSocket: PermitSocket {}
+
 final class DirectOffers: Part {
     private struct Permit {
         let host: TaskHandle
         let attempt: AttemptID
-        let socket: PacketSocket
+        let socket: any PermitSocket
         var isRevoked = false
     }
 
@@ -25,10 +33,19 @@ final class DirectOffers: Part {
     private var permits: [Permit] = []
     /// When to look again whether an executor has closed its revoked permit.
     private(set) var reviewDue = Instant.distantFuture
+    /// Opens a permit at an executor of this worker.
+    private var connect: (DirectAddress, SessionID) throws -> any PermitSocket = { address, worker in
+        try PacketSocket(abstractName: address.abstractName, hello: address.hello(worker, isPermit: true))
+    }
 
     init(_ tables: Tables, assigner: AssignWriter) {
         self.tables = tables
         self.assigner = assigner
+    }
+
+    /// For the simulator, whose executors have no sockets.
+    func openPermits(with connect: @escaping (DirectAddress, SessionID) throws -> any PermitSocket) {
+        self.connect = connect
     }
 
     func take(report: [UInt8], from worker: WorkerPeer) throws(WireError) {
@@ -83,9 +100,7 @@ final class DirectOffers: Part {
         if hasPermit { return address }
         guard permits.count < Limits.directConnectionsMax else { return nil }
         do {
-            let hello = address.hello(worker, isPermit: true)
-            let socket = try PacketSocket(abstractName: address.abstractName, hello: hello)
-            permits.append(Permit(host: host, attempt: attempt, socket: socket))
+            permits.append(Permit(host: host, attempt: attempt, socket: try connect(address, worker)))
         } catch {
             logger.info(
                 "the executor of an actor cannot be reached directly, so its calls pass its worker",

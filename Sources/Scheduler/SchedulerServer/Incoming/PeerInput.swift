@@ -94,11 +94,11 @@ final class PeerInput: Part {
     private func split(_ frame: ReceivedFrame, _ bytes: RawSpan, from peer: Peer) throws(WireError) {
         var reader = ByteReader(bytes, at: FrameHeader.bytes)
         var attachments = 0
-        for position in 0..<Int(frame.header.records) {
+        for _ in 0..<Int(frame.header.records) {
             let record = try reader.record(attachmentsBefore: attachments)
             attachments += record.attachments
             guard attachments <= frame.attachmentCount else { break }
-            observer?.takes(record: position, ofFrame: frame.header.number, from: peer.about.session)
+            observer?.takes(record, of: frame, from: peer.about.session)
             switch peer {
             case .client(let client): try clientRecords.take(record, bytes, of: frame, from: client)
             case .worker(let worker): try workerRecords.take(record, bytes, of: frame, from: worker)

@@ -183,6 +183,11 @@ package final class Acceptor {
         absorb(.closeRequested, entry, now)
     }
 
+    /// Ends a session as the end of its lease does. Simulations without heartbeats have no other way.
+    package func expire(_ session: SessionID, now: Instant) {
+        if let entry = table[session] { absorb(.turnedAway, entry, now) }
+    }
+
     /// Serves peers from now on.
     package func lead(_ epoch: Epoch) {
         configuration.epoch = epoch

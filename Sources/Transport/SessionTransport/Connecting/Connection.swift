@@ -19,6 +19,13 @@ final class Connection {
         case local
         case unix(UnixDialingChannel)
         case socket(SocketChannel)
+        case simulated(any SimulatedConnection)
+    }
+
+    init(_ simulated: any SimulatedConnection) {
+        channel = simulated
+        kind = .simulated(simulated)
+        monitor = nil
     }
 
     init(to address: Address, keys: PeerKeys?, context: Context) throws(TransportError) {
@@ -96,6 +103,7 @@ final class Connection {
         switch kind {
         case .local, .socket: false
         case .unix(let channel): channel.isOver
+        case .simulated(let channel): channel.isOver
         }
     }
 
@@ -105,6 +113,7 @@ final class Connection {
         case .local: nil
         case .unix(let channel): channel.takeReport()
         case .socket: askMonitor()
+        case .simulated(let channel): channel.isOver ? .lost : nil
         }
     }
 
@@ -132,7 +141,7 @@ final class Connection {
     /// Gives the last frame time to be sent before the connection is closed.
     func linger() {
         switch kind {
-        case .local: return
+        case .local, .simulated: return
         case .unix(let channel): channel.linger()
         case .socket(let channel):
             // This only fails for a closed socket, and this one is open.

@@ -59,6 +59,7 @@ package final class Connector {
     private var configuration: ConnectorConfiguration
     private let context: Context
     private let poller: Poller
+    private unowned let simulation: (any ConnectorSimulation)?
     private let touched = TouchedLinks()
     private var connection: Connection?
     private var sender = FrameSender()
@@ -75,7 +76,8 @@ package final class Connector {
 
     /// Starts to connect. Nothing is sent before the first `flush`. `session` must be 64 random bits.
     package init(
-        _ configuration: ConnectorConfiguration, session: SessionID, context: Context, now: Instant
+        _ configuration: ConnectorConfiguration, session: SessionID, context: Context, now: Instant,
+        simulation: (any ConnectorSimulation)? = nil
     ) throws(TransportError) {
         if case .tcp = configuration.addresses[0], let keys = configuration.keys,
             !keys.role.mayActAs(configuration.role)
@@ -85,16 +87,18 @@ package final class Connector {
         }
         self.configuration = configuration
         self.context = context
+        self.simulation = simulation
         troubles = Troubles(addresses: configuration.addresses.count)
         do {
-            poller = try Poller()
+            poller = try Poller(isSimulated: simulation != nil)
         } catch {
             throw TransportError("cannot connect to \(configuration.addresses[0]): \(error)")
         }
         let search = LeaderSearch(
             addresses: configuration.addresses.count, keepsID: configuration.role != .worker)
+        let policy = simulation?.policy ?? SessionPolicy()
         var core = Session(
-            session, side: .connecting, epoch: Epoch(0), policy: SessionPolicy(), search: search, now: now)
+            session, side: .connecting, epoch: Epoch(0), policy: policy, search: search, now: now)
         core.absorb(.opened, now: now, into: &actions)
         link = OutgoingLink(core, touched: touched, place: 0)
         // Fail here if the address or key can never work, instead of retrying forever.
@@ -161,6 +165,7 @@ package final class Connector {
             _ = run(now)
         }
         link.closed.removeAll(keepingCapacity: true)
+        simulation?.flushed(link.session)
     }
 
     /// Begins a new session, after `refused` or `closed`. Unacknowledged records are dropped. It starts at
@@ -169,7 +174,8 @@ package final class Connector {
         disconnect()
         configuration.fields = fields
         link.forgetFrames()
-        link.session = link.session.successor(session, policy: SessionPolicy(), now: now)
+        let policy = simulation?.policy ?? SessionPolicy()
+        link.session = link.session.successor(session, policy: policy, now: now)
         absorb(.opened, now)
     }
 
@@ -253,6 +259,7 @@ package final class Connector {
 
     /// Returns true if the frame that caused the event is to be delivered.
     @discardableResult private func absorb(_ event: SessionEvent, _ now: Instant) -> Bool {
+        simulation?.absorbs(event)
         link.session.absorb(event, now: now, into: &actions)
         return run(now)
     }
@@ -262,6 +269,7 @@ package final class Connector {
         // Iterate by index, because an action may cause further ones.
         var index = 0
         while index < actions.count {
+            simulation?.performs(actions[index], in: link.session)
             if case .deliver = actions[index] { delivers = true } else { perform(actions[index], now) }
             index += 1
         }
@@ -316,6 +324,7 @@ package final class Connector {
     private func connect() throws(TransportError) {
         // `init` has already made the first connection.
         guard connection == nil else { return }
+        if let simulation { return connection = Connection(simulation.connect(to: place)) }
         let made = try Connection(to: address, keys: configuration.keys, context: context)
         do {
             for descriptor in made.descriptors { try poller.watch(descriptor, token: 0) }
@@ -330,6 +339,7 @@ package final class Connector {
         // be removed from the poller explicitly.
         guard let connection else { return }
         for descriptor in connection.descriptors { try? poller.unwatch(descriptor) }
+        simulation?.disconnect()
         self.connection = nil
         arriving = nil
         pieces = PieceAssembly()

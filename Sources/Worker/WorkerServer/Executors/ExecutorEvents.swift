@@ -15,6 +15,7 @@ extension WorkerLoop {
             while let record = try process.input.next() { try absorb(record, of: process) }
             return true
         } catch {
+            simulation?.notes(.cannotRead(error, from: process.index))
             logger.error(
                 "an executor violated the protocol; it is killed",
                 metadata: ["executor": "\(process.index.rawValue)", "why": "\(error)"])

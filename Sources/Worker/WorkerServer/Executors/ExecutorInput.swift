@@ -1,7 +1,7 @@
 import Posix
 import TaskModel
 import Wire
-import ZeroMQ
+package import ZeroMQ
 
 /// A record that an executor sent. Its body is in the input buffer and valid until the next call of `next`.
 struct ExecutorRecord {
@@ -16,7 +16,7 @@ struct ExecutorRecord {
 
 /// Splits the bytes from an executor's socket into records. Large attachments are read directly into arrays
 /// of their own.
-struct ExecutorInput: ~Copyable {
+package struct ExecutorInput: ~Copyable {
     private static let bufferBytes = 256 << 10
     /// A value of maximum size, and the other parts of an outcome.
     private static let attachedBytesMax = Limits.payloadBytesMax + Limits.outcomeTextBytesMax
@@ -34,9 +34,22 @@ struct ExecutorInput: ~Copyable {
     private var isReadingAttachment = false
     private var attachmentBytes = 0
     private var segments = ReceivedSegments()
+    /// The attachments that a simulated executor passes in place of segments.
+    private var passed: [MessagePart] = []
 
-    init() {
-        buffer = [UInt8](repeating: 0, count: Self.bufferBytes)
+    /// - Parameter isSimulated: the simulator has thousands of executors, so their buffers start small.
+    init(isSimulated: Bool) {
+        buffer = [UInt8](repeating: 0, count: isSimulated ? 256 : Self.bufferBytes)
+    }
+
+    /// Takes a record of a simulated executor. Its attachments are not copied.
+    package mutating func append(_ record: [UInt8], _ attachments: [MessagePart]) {
+        var writer = ByteWriter()
+        writer.raw(record)
+        for part in attachments { writer.uint64(UInt64(part.message.count) | Record.segmentFlag) }
+        passed += attachments
+        buffer.replaceSubrange(filled..<min(buffer.count, filled + writer.count), with: writer.bytes)
+        filled += writer.count
     }
 
     /// Reads once.
@@ -142,10 +155,11 @@ struct ExecutorInput: ~Copyable {
     }
 
     private mutating func takeSegment(_ count: Int, after bodyEnd: Int) throws(WireError) {
-        guard let segment = segments.take(count: count) else {
+        let part = passed.isEmpty ? segments.take(count: count).map { MessagePart($0) } : passed.removeFirst()
+        guard let part else {
             throw WireError("a result of \(count) bytes, for which the worker has no memory or descriptor")
         }
-        attachments.append(MessagePart(segment))
+        attachments.append(part)
         move((bodyEnd + 8)..<filled, to: bodyEnd)
         filled -= 8
     }

@@ -2,14 +2,14 @@ import Posix
 import SessionTransport
 import TaskModel
 import Wire
-import ZeroMQ
+package import ZeroMQ
 
 /// Bytes that are waiting to be written to an executor's socket. Small ones are collected and written once
 /// per turn of the loop. Attachments are written directly from the frame in which they arrived.
 ///
 /// It needs no limit of its own: an executor's pipeline holds at most `Limits.lookaheadMax` attempts, and
 /// the worker keeps their frames in memory anyway.
-struct ExecutorOutput: ~Copyable {
+package struct ExecutorOutput: ~Copyable {
     private enum Piece {
         case bytes([UInt8])
         case part(MessagePart)
@@ -70,6 +70,20 @@ struct ExecutorOutput: ~Copyable {
         tail.removeAll()
         written = 0
         kept = KeptSegments()
+    }
+
+    /// Hands everything to a simulated executor. Each large attachment is a part of its own.
+    package mutating func takeParts() -> [MessagePart] {
+        seal()
+        defer { removeAll() }
+        return pieces.flatMap { piece -> [MessagePart] in
+            switch piece {
+            case .bytes(let bytes): [MessagePart(Message(copying: bytes))]
+            case .part(let part): [part]
+            case .segment(let segment, _):
+                [MessagePart(Message(copying: Self.length(of: segment))), MessagePart(segment)]
+            }
+        }
     }
 
     /// Writes as much as the socket accepts. Returns false if something is left.

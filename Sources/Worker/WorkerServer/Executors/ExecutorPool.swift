@@ -23,9 +23,13 @@ final class ExecutorPool {
     private(set) var processes: [ExecutorProcess?] = []
     /// Why each executor has last failed to start. Its next process may be starting by now.
     private(set) var startErrors: [ExecutorIndex: String] = [:]
+    /// What the last executor of each kind in the worker's own environment has said that it offers. It
+    /// outlives the process, because the worker may begin a session while all of them are being replaced.
+    private(set) var offers: [ExecutorKind: [Field]] = [:]
     private(set) var memoryAt = Instant.distantFuture
     private let configuration: WorkerConfiguration
     private let logger: Logger
+    private unowned let simulation: (any WorkerSimulation)?
     private let leftovers: Leftovers?
     private var commandLines: [ExecutorKind: ExecutorCommandLine] = [:]
     private var generations: UInt32 = 0
@@ -36,7 +40,10 @@ final class ExecutorPool {
     private let lostCounter = Counter(label: "isthmus_worker_executors_lost")
     private let startTimer = Metrics.Timer(label: "isthmus_worker_executor_start")
 
-    init(_ configuration: WorkerConfiguration, logger: Logger) throws(WorkerError) {
+    init(
+        _ configuration: WorkerConfiguration, logger: Logger, simulation: (any WorkerSimulation)?
+    ) throws(WorkerError) {
+        self.simulation = simulation
         (self.configuration, self.logger) = (configuration, logger)
         access = try ExecutorAccess(configuration)
         leftovers = configuration.adoptsOrphans ? Leftovers(logger: logger) : nil
@@ -68,18 +75,22 @@ final class ExecutorPool {
         _ executor: ExecutorIndex, _ kind: ExecutorKind, in environment: EnvironmentID, at folder: String?,
         worker: SessionID, _ poller: borrowing Poller, now: Instant
     ) throws(PosixError) {
-        guard let usual = commandLines[kind] else {
-            preconditionFailure("the core starts only what the worker offers")
-        }
         generations &+= 1
         while processes.count <= executor.int { processes.append(nil) }
         processes[executor.int] = nil
-        let process = try ExecutorProcess(
-            executor, kind, in: environment, generation: generations,
-            folder.map(usual.inEnvironment) ?? usual,
-            knownAs: usual.arguments.joined(separator: " "), now: now)
-        try poller.watch(process.socket.rawValue, token: Token.socket(process))
-        try poller.watch(process.endDescriptor, token: Token.end(process))
+        let child: any ExecutorChild
+        if let usual = commandLines[kind] {
+            child = try SystemChild(folder.map(usual.inEnvironment) ?? usual, generation: generations)
+        } else if let simulation {
+            child = simulation.startExecutor(executor, kind)
+        } else {
+            preconditionFailure("the core starts only what the worker offers")
+        }
+        let process = ExecutorProcess(
+            executor, kind, in: environment, generation: generations, child,
+            knownAs: commandLines[kind]?.arguments.joined(separator: " ") ?? "", now: now)
+        try poller.watch(process.child.descriptors.socket, token: Token.socket(process))
+        try poller.watch(process.child.descriptors.end, token: Token.end(process))
         processes[executor.int] = process
         watch(process, writable: false, poller)
         let fields = [
@@ -110,6 +121,7 @@ final class ExecutorPool {
             process.kill(because: failure)
             return false
         }
+        if process.environment == .own { offers[process.kind] = fields }
         startTimer.recordNanoseconds((now - process.startedAt).nanoseconds)
         return true
     }
@@ -120,7 +132,7 @@ final class ExecutorPool {
     func read(_ process: ExecutorProcess, _ poller: borrowing Poller, now: Instant, take: () -> Bool) {
         guard !process.isClosed else { return }
         for _ in 0..<Self.readsPerTurnMax {
-            switch try? process.input.read(from: process.socket) {
+            switch try? process.child.read(into: &process.input) {
             case .bytes: guard take(), !process.input.hasRoom else { return }
             case .wouldBlock: return
             // The socket of a process that dies with unread input is reset. Its end will show why.
@@ -135,7 +147,7 @@ final class ExecutorPool {
 
     func flush(_ process: ExecutorProcess, _ poller: borrowing Poller) {
         // If the socket is closed, the end of the process will show why.
-        guard !process.isClosed, let isComplete = try? process.output.flush(into: process.socket) else {
+        guard !process.isClosed, let isComplete = try? process.child.flush(&process.output) else {
             return process.output.removeAll()
         }
         watch(process, writable: !isComplete, poller)
@@ -153,7 +165,7 @@ final class ExecutorPool {
         if writable { interest.insert(.writable) }
         guard process.interest != interest, !process.isClosed else { return }
         do {
-            try poller.change(process.socket.rawValue, to: interest, token: Token.socket(process))
+            try poller.change(process.child.descriptors.socket, to: interest, token: Token.socket(process))
             process.interest = interest
         } catch {
             logger.error("an executor cannot be watched", metadata: ["why": "\(error)"])
@@ -164,7 +176,7 @@ final class ExecutorPool {
     func close(_ process: ExecutorProcess, _ poller: borrowing Poller, now: Instant) {
         guard !process.isClosed else { return }
         (process.isClosed, process.closeDeadline) = (true, now + Self.endTimeout)
-        do { try poller.unwatch(process.socket.rawValue) } catch {
+        do { try poller.unwatch(process.child.descriptors.socket) } catch {
             logger.error("an executor's socket cannot be unwatched", metadata: ["why": "\(error)"])
         }
     }
@@ -209,7 +221,7 @@ final class ExecutorPool {
     {
         guard process.status == nil else { return false }
         do {
-            guard let status = try process.reap() else { return false }
+            guard let status = try process.child.reap() else { return false }
             readRest(of: process, take: take)
             process.status = status
         } catch {
@@ -221,14 +233,14 @@ final class ExecutorPool {
             process.fields.isEmpty || process.activity == .nothing ? process.startFailure : nil
         close(process, poller, now: now)
         process.closeDeadline = .distantFuture
-        do { try poller.unwatch(process.endDescriptor) } catch {
+        do { try poller.unwatch(process.child.descriptors.end) } catch {
             logger.error("an executor's process cannot be unwatched", metadata: ["why": "\(error)"])
         }
         return true
     }
 
     private func readRest(of process: ExecutorProcess, take: () -> Bool) {
-        while !process.isClosed, case .bytes? = try? process.input.read(from: process.socket) {
+        while !process.isClosed, case .bytes? = try? process.child.read(into: &process.input) {
             guard take() else { return }
         }
         let unwritten = process.unwrittenResults()
@@ -257,7 +269,7 @@ final class ExecutorPool {
         let working = busy.filter { !core.hasIdleHost($0) }
         var count = 0
         for process in living where !process.fields.isEmpty && !working.contains(process.index) {
-            let end = process.endDescriptor
+            let end = process.child.descriptors.end
             guard (try? ends.watch(end, token: UInt64(end))) != nil else { continue }
             count += 1
             process.write(.shutdown)

@@ -14,14 +14,8 @@ final class ExecutorProcess {
     /// A number that distinguishes the events of this process from late ones of earlier processes of the
     /// same executor.
     let generation: UInt32
-    let socket: FileDescriptor
-    private var child: ChildProcess
-    private let standardOutput: FileDescriptor
-    private let standardError: FileDescriptor
-    private let journal: FileDescriptor
-    private var shown: ShownOutput?
-
-    var input = ExecutorInput()
+    let child: any ExecutorChild
+    var input: ExecutorInput
     var output = ExecutorOutput()
     /// What the poller waits for on the socket. The pool keeps it up to date.
     var interest: Poller.Readiness = .readable
@@ -48,50 +42,15 @@ final class ExecutorProcess {
 
     init(
         _ index: ExecutorIndex, _ kind: ExecutorKind, in environment: EnvironmentID, generation: UInt32,
-        _ commandLine: ExecutorCommandLine, knownAs command: String, now: Instant
-    ) throws(PosixError) {
+        _ child: any ExecutorChild, knownAs command: String, now: Instant
+    ) {
         (self.index, self.kind, self.environment, self.command) = (index, kind, environment, command)
         (self.generation, startedAt) = (generation, now)
-        standardOutput = try FileDescriptor.memoryFile("isthmus stdout")
-        standardError = try FileDescriptor.memoryFile("isthmus stderr")
-        journal = try FileDescriptor.memoryFile("isthmus journal", appending: false)
-        try journal.setSize(Limits.executorJournalBytes)
-        let nothing = try FileDescriptor.memoryFile("isthmus stdin")
-        let pair = try SocketPair()
-        // For what is shown, but is not in the two streams, such as the traceback of a failed task.
-        let console = try FileDescriptor.memoryFile("isthmus console")
-        let isShown = commandLine.environment.contains(ExecutorCommandLine.showsOutput)
-        let files = [standardOutput.rawValue, standardError.rawValue, console.rawValue]
-        if isShown { files.forEach(ShownOutput.ask) }
-        child = try ChildProcess(
-            commandLine.arguments,
-            environment: commandLine.environment + ["\(Leftovers.variable)=\(Leftovers.mark(generation))"],
-            descriptors: [
-                nothing.rawValue, standardOutput.rawValue, standardError.rawValue, pair.theirs.rawValue,
-                journal.rawValue,
-            ] + (isShown ? [files[2]] : []))
-        socket = try pair.ours.duplicate()
-        if isShown { shown = ShownOutput(files) }
-        _ = consume console
-    }
-
-    deinit { endShownOutput() }
-
-    /// An executor may ask for this at any time, as one with a Celery app does.
-    func showOutputIfAsked() {
-        guard shown == nil, ShownOutput.isAsked(for: standardError.rawValue) else { return }
-        shown = ShownOutput([standardOutput.rawValue, standardError.rawValue])
-    }
-
-    private func endShownOutput() {
-        showOutputIfAsked()
-        shown?.finish()
+        self.child = child
+        input = ExecutorInput(isSimulated: !(child is SystemChild))
     }
 
     var processID: Int32 { child.id }
-
-    /// Readable once the process has ended.
-    var endDescriptor: Int32 { child.rawValue }
 
     /// It is sent at the end of the turn.
     func write(_ type: RecordType, flags: UInt8 = 0, _ body: (inout ByteWriter) -> Void = { _ in }) {
@@ -106,32 +65,21 @@ final class ExecutorProcess {
     /// Where Python was when a signal ended the process. It has written that behind the journal.
     var stackAtCrash: String? {
         guard case .signal? = status else { return nil }
-        var bytes = [UInt8](repeating: 0, count: Limits.stackDumpBytesMax)
-        // The error of the task is still right without a stack.
-        guard case .bytes(let count)? = try? journal.read(into: &bytes, position: Limits.executorJournalBytes)
-        else { return nil }
-        return StackText.format(dump: String(decoding: bytes[..<count], as: UTF8.self)).map { $0 + "\n" }
+        let bytes = child.readJournal(at: Limits.executorJournalBytes, count: Limits.stackDumpBytesMax)
+        return StackText.format(dump: String(decoding: bytes, as: UTF8.self)).map { $0 + "\n" }
     }
 
     func kill(because reason: String) {
         killed = killed ?? reason
-        child.killGroup()
-    }
-
-    /// How the process ended; nil while it runs.
-    func reap() throws(PosixError) -> ExitStatus? {
-        let status = try child.reap()
-        if status != nil { endShownOutput() }
-        return status
+        child.kill()
     }
 
     /// The results that the executor had not sent when it died, and the direct call that it was running.
     func unwrittenResults() -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: Limits.executorJournalBytes)
-        guard case .bytes(let read)? = try? journal.read(into: &bytes, position: 0), read > Self.journalHeader
-        else { return [] }
+        let bytes = child.readJournal(at: 0, count: Limits.executorJournalBytes)
+        guard bytes.count > Self.journalHeader else { return [] }
         let count = bytes[..<4].reversed().reduce(0) { $0 << 8 | Int($1) }
-        guard count <= read - Self.journalHeader else { return [] }
+        guard count <= bytes.count - Self.journalHeader else { return [] }
         let end = bytes.suffix(takesDirectCalls ? Limits.directJournalBytes : 0)
         return Array(bytes[Self.journalHeader..<(Self.journalHeader + count)])
             + end.dropFirst().prefix(Int(end.first ?? 0))
@@ -175,9 +123,8 @@ final class ExecutorProcess {
     private func journalNumber(_ bytes: Range<Int>) -> UInt64 { journalNumbers([bytes])[0] }
 
     private func journalNumbers(_ places: [Range<Int>]) -> [UInt64] {
-        var header = [UInt8](repeating: 0, count: Self.journalHeader)
-        guard case .bytes(let read)? = try? journal.read(into: &header, position: 0), read == header.count
-        else { return places.map { _ in 0 } }
+        let header = child.readJournal(at: 0, count: Self.journalHeader)
+        guard header.count == Self.journalHeader else { return places.map { _ in 0 } }
         return places.map { header[$0].reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) } }
     }
 
@@ -191,21 +138,13 @@ final class ExecutorProcess {
             starts: [.standardOutput: Int(numbers[5]), .standardError: Int(numbers[6])])
     }
 
-    func output(_ kind: OutcomePart, from position: Int) -> (position: Int, bytes: [UInt8]) {
-        if kind == .standardOutput { return newest(of: standardOutput, from: position) }
-        return newest(of: standardError, from: position)
-    }
-
     /// The last bytes that the process wrote after its last finished attempt.
     func outputTail(bytesMax: Int) -> (standardOutput: [UInt8], standardError: [UInt8]) {
-        var counts = [bytesMax, bytesMax]
-        if shown != nil {
-            // The output of finished attempts is still in the files.
-            let starts = journalNumbers([48..<55, 56..<63])
-            let sizes = [(try? standardOutput.size()) ?? 0, (try? standardError.size()) ?? 0]
-            counts = zip(sizes, starts).map { size, start in min(bytesMax, max(0, size - Int(start))) }
-        }
-        return (tail(of: standardOutput, bytesMax: counts[0]), tail(of: standardError, bytesMax: counts[1]))
+        let starts = journalNumbers([48..<55, 56..<63])
+        return (
+            child.outputTail(.standardOutput, from: Int(starts[0]), bytesMax: bytesMax),
+            child.outputTail(.standardError, from: Int(starts[1]), bytesMax: bytesMax)
+        )
     }
 
     /// The last lines of standard error, or else of standard output, for an error message.
@@ -215,7 +154,7 @@ final class ExecutorProcess {
         return errors.isEmpty ? lastLines(in: String(decoding: last.standardOutput, as: UTF8.self)) : errors
     }
 
-    var residentBytes: UInt64 { MemoryUse.resident(of: child.id) }
+    var residentBytes: UInt64 { child.residentBytes(ofTree: false) }
 
-    var residentBytesOfTree: UInt64 { MemoryUse.resident(ofTree: child.id) }
+    var residentBytesOfTree: UInt64 { child.residentBytes(ofTree: true) }
 }

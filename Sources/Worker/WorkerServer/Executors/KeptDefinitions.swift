@@ -56,6 +56,7 @@ struct KeptDefinitions: ~Copyable {
 
     var openSessions: [SessionID] { rows.openSessions }
 
+    var sessionCount: Int { rows.sessionCount }
     func isOpen(_ id: SessionID) -> Bool { rows.isOpen(id) }
     mutating func session(_ id: SessionID) -> SessionRow { rows.session(id) }
     mutating func retain(_ row: FunctionRow) { rows.retain(row) }

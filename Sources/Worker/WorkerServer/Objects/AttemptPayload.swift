@@ -1,10 +1,10 @@
 package import ObjectCore
 import ObjectStore
-package import SessionTransport
+import SessionTransport
 package import TaskModel
 package import Wire
 package import WorkerCore
-package import ZeroMQ
+import ZeroMQ
 
 /// An attempt that the core does not have yet.
 package struct AssignedAttempt {
@@ -30,7 +30,7 @@ package struct AssignedAttempt {
 }
 
 /// Whether an attempt may go on to the core.
-package enum Clearance {
+enum Clearance {
     case granted
     /// The part that was asked keeps it, and hands it out later.
     case pending
@@ -42,7 +42,7 @@ package enum Clearance {
 package struct AttemptPayload {
     let frame: ReceivedFrame
     let record: Record
-    package let function: FunctionRow
+    let function: FunctionRow
     /// The held values and the objects, each in order.
     let values: [StoredValue]
     var objects: [StoredValue] = []
@@ -50,7 +50,7 @@ package struct AttemptPayload {
     package internal(set) var claim: ClaimID?
     var resultBytes = 0
 
-    package var needsWholeValue: Bool { record.flags & Record.needsWholeValue != 0 }
+    var needsWholeValue: Bool { record.flags & Record.needsWholeValue != 0 }
 
     /// The objects that its record names.
     package func neededObjects() throws(WireError) -> [SizedObject] {
@@ -63,13 +63,13 @@ package struct AttemptPayload {
     }
 
     /// Whether it has too little room, now that a function is known to return so much.
-    package func underestimates(_ bytes: Int, of function: FunctionRow) -> Bool {
+    func underestimates(_ bytes: Int, of function: FunctionRow) -> Bool {
         self.function == function && resultBytes < bytes / 2
     }
 
     /// Writes the record with values in place of its references, which executors do not support.
     /// - Returns: its attachments.
-    package func writeResolved(to writer: inout ByteWriter, isBatched: Bool = false) -> [MessagePart] {
+    func writeResolved(to writer: inout ByteWriter, isBatched: Bool = false) -> [MessagePart] {
         var attachments: [MessagePart] = []
         var (held, objects, ofFrame) = (values[...], objects[...], record.firstAttachment)
         let start = writer.beginRecord(record.type, flags: flagsForExecutor(isBatched: isBatched))
@@ -121,7 +121,7 @@ package struct AttemptPayload {
 
 extension ReceivedFrame {
     /// Visits the arguments, and then the value of each dependency.
-    package func forEachPayload(
+    func forEachPayload(
         ofAssignment record: Record, _ visit: (PayloadView, RawSpan) throws(WireError) -> Void
     ) throws(WireError) {
         try readBody(of: record) { (body, bytes) throws(WireError) in

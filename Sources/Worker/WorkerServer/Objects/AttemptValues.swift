@@ -1,14 +1,14 @@
-package import ObjectCore
-package import ObjectStore
-package import SessionTransport
-package import TaskModel
-package import Wire
-package import WorkerCore
+import ObjectCore
+import ObjectStore
+import SessionTransport
+import TaskModel
+import Wire
+import WorkerCore
 
 /// The values that the attempts of a worker need and make. Attempts that need the store wait here before the
 /// core gets them: until their objects are in memory, and there is room for their results.
 package final class AttemptValues {
-    package enum Output {
+    enum Output {
         case ready(AssignedAttempt)
         /// The scheduler has been told.
         case failed(AssignedAttempt, ClaimFailure)
@@ -26,7 +26,7 @@ package final class AttemptValues {
     let store: LocalStore
     private let link: SchedulerLink
     private let worker: String
-    private var held = HeldValues<Held>(bytesMax: Limits.heldValuesBytesMax)
+    private var held: HeldValues<Held>
     private var waiting: [ClaimID: (attempt: AssignedAttempt, objects: [SizedObject])] = [:]
     private var waitingClaims: [AttemptID: ClaimID] = [:]
     private var guests = HeldBackGuests()
@@ -36,16 +36,29 @@ package final class AttemptValues {
     private var lastObjectNumber: UInt32
 
     /// - Parameter lastObjectNumber: two workers that run the same task must name their results differently.
-    package init(_ store: LocalStore, link: SchedulerLink, worker: String, lastObjectNumber: UInt32) {
-        (self.store, self.link, self.worker, self.lastObjectNumber) = (store, link, worker, lastObjectNumber)
+    init(
+        _ store: LocalStore, link: SchedulerLink, _ configuration: WorkerConfiguration,
+        lastObjectNumber: UInt32
+    ) {
+        self.store = store
+        self.link = link
+        self.lastObjectNumber = lastObjectNumber
+        worker = configuration.name
+        held = HeldValues(bytesMax: configuration.heldValuesBytesMax)
     }
 
     package var heldCount: Int { held.count }
-    package var waitingCount: Int { waiting.count }
+    package var heldSentBytes: Int { held.sentBytes }
+    var waitingCount: Int { waiting.count }
+
+    /// The payloads of all attempts, whether they wait for the store or the core has them.
+    package var payloads: [AttemptPayload] {
+        waiting.values.map(\.attempt.payload) + admitted.compactMap { $0?.payload }
+    }
 
     // MARK: Held values
 
-    package func hold(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
+    func hold(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
         let sent = try frame.readBody(of: record) { (body, _) throws(WireError) in
             try SentValue(decoding: &body)
         }
@@ -58,19 +71,19 @@ package final class AttemptValues {
         held.keep(sent: .value(value), of: sent.task, bytes: value.byteCount)
     }
 
-    package func forget(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
+    func forget(_ record: Record, of frame: ReceivedFrame) throws(WireError) {
         let tasks = try frame.readBody(of: record) { (body, _) throws(WireError) in try body.taskIDs() }
         for task in tasks { held.forget(task) }
     }
 
-    package func forget(_ session: SessionID) { held.forget(session) }
+    func forget(_ session: SessionID) { held.forget(session) }
 
     /// No other session knows the held values.
-    package func endSession() { held.removeAll() }
+    func endSession() { held.removeAll() }
 
     /// Looks up the held values at once, so that the attempt keeps them if they are forgotten later.
     /// - Returns: nil if anything is missing. The scheduler has been told.
-    package func resolve(
+    func resolve(
         _ assignment: Assignment, _ record: Record, of frame: ReceivedFrame, function: () -> FunctionRow
     ) throws(WireError) -> AssignedAttempt? {
         var (values, missingBytes, isComplete) = ([StoredValue](), frame.missingBytes(of: record), true)
@@ -115,7 +128,7 @@ package final class AttemptValues {
     // MARK: Waiting for the store
 
     /// - Parameter actor: the host, if the attempt is a call that must not overtake earlier ones.
-    package func claim(
+    func claim(
         for attempt: inout AssignedAttempt, actor: @autoclosure () -> AttemptID?, isDraining: Bool,
         now: Instant
     ) throws(WireError) -> Clearance {
@@ -142,7 +155,7 @@ package final class AttemptValues {
     }
 
     /// Also passes the store's messages on to the scheduler.
-    package func nextOutput(now: Instant) -> Output? {
+    func nextOutput(now: Instant) -> Output? {
         while let output = store.nextOutput() {
             switch output {
             case .message(let message, let attachments):
@@ -169,7 +182,7 @@ package final class AttemptValues {
     func nextGuest() -> AssignedAttempt? { guests.next().flatMap(takeReady) }
 
     /// Nil unless the attempt waits here.
-    package func dropWaiting(_ id: AttemptID, now: Instant) -> AssignedAttempt? {
+    func dropWaiting(_ id: AttemptID, now: Instant) -> AssignedAttempt? {
         waiting.isEmpty ? nil : waitingClaims[id].flatMap { drop($0, now: now) }
     }
 
@@ -219,7 +232,7 @@ package final class AttemptValues {
         return kept.payload
     }
 
-    package func releaseClaim(of payload: AttemptPayload, now: Instant) {
+    func releaseClaim(of payload: AttemptPayload, now: Instant) {
         if let claim = payload.claim { store.release(claim, now: now) }
     }
 
@@ -235,10 +248,8 @@ package final class AttemptValues {
     // MARK: Results
 
     /// Sends an outcome to the scheduler. A large value stays in the store, and is returned as an object.
-    /// - Parameter mayHold: false has the effect of a lack of space for held values.
-    package func report(
-        _ outcome: ExecutorOutcome, body: RawSpan, of payload: AttemptPayload, mayHold: Bool = true,
-        now: Instant
+    func report(
+        _ outcome: ExecutorOutcome, body: RawSpan, of payload: AttemptPayload, now: Instant
     ) -> SizedObject? {
         var isHeld = false
         if let bytes = outcome.valueBytes {
@@ -249,7 +260,7 @@ package final class AttemptValues {
                 if isObject { return reportObject(outcome, body: body, bytes: bytes, now: now) }
             }
             // The attempt may be disowned. The request to forget its value could then hit the next one's.
-            if mayHold, !link.awaitsAdoption {
+            if !link.awaitsAdoption {
                 isHeld = held.keep(
                     made: .value(outcome.value(in: body)), of: outcome.head.attempt.task, bytes: bytes)
             }

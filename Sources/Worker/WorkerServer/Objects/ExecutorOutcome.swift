@@ -1,11 +1,11 @@
 import ObjectStore
 import SessionTransport
 import TaskModel
-package import Wire
-package import ZeroMQ
+import Wire
+import ZeroMQ
 
 /// What the body of an executor's record `finished` consists of.
-package struct ExecutorOutcome {
+struct ExecutorOutcome {
     var head: OutcomeHead
     private let attachments: [MessagePart]
     /// With its place among the attachments.
@@ -13,7 +13,7 @@ package struct ExecutorOutcome {
 
     /// Checks the whole outcome, because the code of a task could have written it. Otherwise the scheduler
     /// would blame this worker for an invalid one.
-    package init(_ body: RawSpan, attachments: [MessagePart]) throws(WireError) {
+    init(_ body: RawSpan, attachments: [MessagePart]) throws(WireError) {
         var reader = ByteReader(body)
         head = try OutcomeHead(decoding: &reader)
         self.attachments = attachments

@@ -22,9 +22,11 @@ struct HeldBackGuests {
         return true
     }
 
-    /// A call that is ready and has none before it.
+    /// The oldest call that is ready and has none before it.
     func next() -> ClaimID? {
-        claims.isEmpty ? nil : claims.values.lazy.compactMap(\.first).first { isReady[$0] == true }
+        guard !claims.isEmpty else { return nil }
+        let ready = claims.values.lazy.compactMap(\.first).filter { isReady[$0] == true }
+        return ready.min { $0.rawValue < $1.rawValue }
     }
 
     mutating func remove(_ claim: ClaimID, of host: AttemptID) {

@@ -44,6 +44,7 @@ extension WorkerLoop {
             if clearance == .pending { definitions.retain(attempt.order.function) }
             guard clearance == .granted else { return tendPackages() }
         }
+        if let simulation { attempt.order.owner = simulation.owner(of: attempt.order.id.task.session) }
         let host = attempt.order.host
         switch try values.claim(for: &attempt, actor: actor(host), isDraining: stage.isDraining, now: now) {
         case .granted: admit(attempt)
@@ -68,6 +69,7 @@ extension WorkerLoop {
         }
         definitions.retain(attempt.order.function)
         values.keep(attempt, as: handle)
+        simulation?.notes(.admitted(attempt, handle))
     }
 
     private func admit(waiting attempt: AssignedAttempt) {
@@ -89,11 +91,16 @@ extension WorkerLoop {
     }
 
     func tendStore() {
+        simulation?.notes(.storeBeginsTurn)
         store.turn(now: now)
+        simulation?.notes(.storeEndsTurn)
+        defer { simulation?.notes(.storeOutputsTaken) }
         while let output = values.nextOutput(now: now) {
             switch output {
             case .ready(let attempt): admit(waiting: attempt)
-            case .failed(let attempt, _): definitions.release(attempt.order.function)
+            case .failed(let attempt, let failure):
+                simulation?.notes(.claimFailed(attempt.order.id, failure))
+                definitions.release(attempt.order.function)
             case .warning(let text): logger.warning("\(text)")
             case .information(let text): logger.info("\(text)")
             }

@@ -18,9 +18,11 @@ extension WorkerLoop {
                 }
                 position = record.bodyStart + record.bodyCount
                 attachmentsBefore += record.attachments
+                simulation?.notes(.takes(record, frame))
                 try absorb(record, of: frame)
             }
         } catch {
+            simulation?.notes(.cannotRead(error, from: nil))
             logger.error("a frame of the scheduler cannot be read", metadata: ["why": "\(error)"])
         }
     }

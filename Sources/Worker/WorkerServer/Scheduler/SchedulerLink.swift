@@ -1,6 +1,6 @@
 package import SessionTransport
 package import TaskModel
-package import Wire
+import Wire
 
 /// Where a worker stands with its scheduler, and the records that it writes to it. Its owner does the IO.
 package final class SchedulerLink {
@@ -32,7 +32,7 @@ package final class SchedulerLink {
     private var epoch = Epoch(0)
     private var trouble: (last: String?, quietUntil: Instant) = (nil, .origin)
 
-    package init() {}
+    init() {}
 
     package var isWelcome: Bool { if case .welcome = contact { true } else { false } }
     package var awaitsAdoption: Bool { if case .awaited = adoption { true } else { false } }
@@ -41,30 +41,30 @@ package final class SchedulerLink {
     /// Reports are left out otherwise, so that they cannot pile up.
     var takesReports: Bool { isWelcome && !outgoing.isBlocked }
 
-    package var wakeUp: Instant {
+    var wakeUp: Instant {
         switch contact {
         case .awaited(let due), .ended(let due): due
         case .welcome: .distantFuture
         }
     }
 
-    package func isGivingUpDue(now: Instant) -> Bool {
+    func isGivingUpDue(now: Instant) -> Bool {
         if case .awaited(let due) = contact { now >= due } else { false }
     }
 
-    package func isRestartDue(now: Instant) -> Bool {
+    func isRestartDue(now: Instant) -> Bool {
         if case .ended(let due) = contact { now >= due } else { false }
     }
 
     // MARK: Sessions
 
-    package func begin(_ session: SessionID, over outgoing: OutgoingLink) {
+    func begin(_ session: SessionID, over outgoing: OutgoingLink) {
         (self.session, self.outgoing, isDrainConfirmed, reportAt) = (session, outgoing, false, .distantFuture)
         takesDebugMessages = false
         if case .ended = contact { contact = .awaited(giveUpAt: .distantFuture) }
     }
 
-    package func welcomed(_ welcome: Welcome, now: Instant) {
+    func welcomed(_ welcome: Welcome, now: Instant) {
         (contact, epoch, reportAt) = (.welcome, welcome.epoch, now)
         takesObjects = welcome.fields["objects"]?.flag == true
         takesDebugMessages = welcome.fields[DebugMessage.service]?.flag == true
@@ -73,12 +73,12 @@ package final class SchedulerLink {
         if case .awaited(knownIn: epoch) = adoption { adoption = .awaited(knownIn: Epoch(0)) }
     }
 
-    package func interrupted(giveUpAt: Instant) { contact = .awaited(giveUpAt: min(wakeUp, giveUpAt)) }
+    func interrupted(giveUpAt: Instant) { contact = .awaited(giveUpAt: min(wakeUp, giveUpAt)) }
 
-    package func confirmDrain() { isDrainConfirmed = true }
+    func confirmDrain() { isDrainConfirmed = true }
 
     /// Ends the session, and keeps nothing for the next one.
-    package func giveUp(restartAt: Instant) {
+    func giveUp(restartAt: Instant) {
         (contact, adoption) = (.ended(restartAt: restartAt), .settled(disowned: []))
         (isDrainConfirmed, takesObjects, reportAt) = (false, false, .distantFuture)
         takesDebugMessages = false
@@ -98,7 +98,7 @@ package final class SchedulerLink {
     // MARK: "Returning workers" in docs/internals/wire-protocol.md
 
     /// Repeats the outcomes that the last scheduler may not have stored. The store announces its copies next.
-    package func beginReturn(repeating frames: [ReceivedFrame]) {
+    func beginReturn(repeating frames: [ReceivedFrame]) {
         var disowned: Set<AttemptID> = []
         if case .settled(let refused) = adoption {
             (disowned, adoption) = (refused, .awaited(knownIn: epoch))
@@ -126,7 +126,7 @@ package final class SchedulerLink {
         }
     }
 
-    package func endReturn(holding held: [HeldWork.Attempt], unstarted: [AttemptID], sessions: [SessionID]) {
+    func endReturn(holding held: [HeldWork.Attempt], unstarted: [AttemptID], sessions: [SessionID]) {
         guard case .awaited(let knownIn) = adoption else { preconditionFailure("no return has begun") }
         // If the unstarted ones were left out, those that must not start twice would end as lost.
         let attempts = held + unstarted.map { HeldWork.Attempt($0, devices: 0) }
@@ -136,15 +136,15 @@ package final class SchedulerLink {
         for attempt in unstarted { giveBack(attempt) }
     }
 
-    package func adopted(except disowned: [AttemptID]) { adoption = .settled(disowned: Set(disowned)) }
+    func adopted(except disowned: [AttemptID]) { adoption = .settled(disowned: Set(disowned)) }
 
     // MARK: Records
 
-    package func giveBack(_ attempt: AttemptID, flags: UInt8 = 0) {
+    func giveBack(_ attempt: AttemptID, flags: UInt8 = 0) {
         write(.returned, CollectionOfOne(attempt), flags: flags)
     }
 
-    package func reportStarted(_ attempts: some Collection<AttemptID>) {
+    func reportStarted(_ attempts: some Collection<AttemptID>) {
         if !attempts.isEmpty { write(.workerStarted, attempts, flags: 0) }
     }
 
@@ -157,7 +157,7 @@ package final class SchedulerLink {
     }
 
     /// Writes an outcome that no executor has made.
-    package func conclude(
+    func conclude(
         _ attempt: AttemptID, _ status: OutcomeStatus, _ reason: OutcomeReason, _ detail: String,
         parts: [(kind: OutcomePart, bytes: [UInt8])] = []
     ) {
@@ -174,7 +174,7 @@ package final class SchedulerLink {
         outgoing.endRecord()
     }
 
-    package func report(_ fields: [Field]) {
+    func report(_ fields: [Field]) {
         outgoing.beginRecord(.report)
         outgoing.writer.uint32(UInt32(fields.count))
         outgoing.writer.uint32(0)
@@ -184,9 +184,9 @@ package final class SchedulerLink {
 
     func reportSoon(now: Instant) { if isWelcome { reportAt = now } }
 
-    func takeDueReport(now: Instant) -> Bool {
+    func takeDueReport(every interval: Interval, now: Instant) -> Bool {
         guard now >= reportAt else { return false }
-        reportAt = now + Limits.workerReportInterval
+        reportAt = now + interval
         return true
     }
 }

@@ -20,7 +20,7 @@ extension WorkerLoop {
                 addresses: addresses, keys: keys, role: .worker, fields: helloFields())
             settings.list = configuration.schedulerList?.path
             let connector = try Connector(
-                settings, session: SessionID(randomUInt64()), context: context, now: now)
+                settings, session: newSession(), context: context, now: now, simulation: simulation)
             try poller.watch(connector.pollDescriptor, token: Token.connector)
             self.connector = connector
             link.begin(connector.session, over: connector.link)
@@ -28,6 +28,8 @@ extension WorkerLoop {
             failure = WorkerError("The worker cannot connect to \(configuration.scheduler): \(error)")
         }
     }
+
+    private func newSession() -> SessionID { simulation?.newSession() ?? SessionID(randomUInt64()) }
 
     private func helloFields() -> [Field] {
         var fields = [
@@ -44,14 +46,14 @@ extension WorkerLoop {
         if let engine = configuration.drives {
             fields.append(Field("drives", .string(engine), matters: true))
         }
-        if let python = executors.introduced(.python).first?.fields {
+        if let python = executors.offers[.python] {
             for (name, source) in [
                 ("python", "python"), ("cloudpickle", "cloudpickle"), ("python_executable", "executable"),
             ] {
                 if let value = python[source]?.string { fields.append(Field(name, .string(value))) }
             }
         }
-        if let functions = executors.introduced(.swift).first?.fields["functions"]?.string {
+        if let functions = executors.offers[.swift]?["functions"]?.string {
             fields.append(Field("swift", .string(functions)))
         }
         let labels = configuration.labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
@@ -66,7 +68,8 @@ extension WorkerLoop {
         }
         if let memory = configuration.executorMemoryMax { fields.append(Field("memory", .unsigned(memory))) }
         if let address = store.chunkAddress { fields.append(Field("chunks", .string("\(address)"))) }
-        return fields + parts.helloFields + executors.helloFields
+        fields += parts.helloFields + executors.helloFields
+        return simulation?.hello(from: fields) ?? fields
     }
 
     func takeSchedulerEvents() {
@@ -76,6 +79,7 @@ extension WorkerLoop {
             case .welcomed(let welcome, let resumed):
                 logger.info("joined", metadata: ["session": "\(connector.session)", "resumed": "\(resumed)"])
                 link.welcomed(welcome, now: now)
+                simulation?.notes(.welcomed(welcome))
                 (store.schedulerAddress, store.schedulerHost) = (connector.address, connector.schedulerHost)
                 store.reportAgain()
                 selfWatch.output.startOver()
@@ -158,7 +162,7 @@ extension WorkerLoop {
 
     private func restart(adding fields: [Field]) {
         guard let connector else { return }
-        connector.restart(session: SessionID(randomUInt64()), fields: helloFields() + fields, now: now)
+        connector.restart(session: newSession(), fields: helloFields() + fields, now: now)
         link.begin(connector.session, over: connector.link)
     }
 

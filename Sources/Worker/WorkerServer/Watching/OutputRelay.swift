@@ -39,7 +39,7 @@ struct OutputRelay {
     /// - Parameter link: nil if nothing runs.
     mutating func relay(_ processes: [ExecutorProcess?], over link: SchedulerLink?, now: Instant) {
         dueAt = now + Limits.outputRelayInterval
-        if wasBusy { for case let process? in processes { process.showOutputIfAsked() } }
+        if wasBusy { for case let process? in processes { process.child.showOutputIfAsked() } }
         wasBusy = link != nil
         guard let link, link.takesReports else { return }
         var budget = Limits.relayedBytesMax
@@ -73,7 +73,7 @@ struct OutputRelay {
         var (sent, count) = (progress[place]?.sent ?? [:], 0)
         for kind in [OutcomePart.standardOutput, .standardError] {
             guard let start = mark.starts[kind] else { continue }
-            let (position, bytes) = process.output(kind, from: start + sent[kind, default: 0])
+            let (position, bytes) = process.child.output(kind, from: start + sent[kind, default: 0])
             // If the attempt has ended meanwhile, the bytes may be erased, or those of another one.
             guard !bytes.isEmpty || (isLast && sent[kind] != nil), process.outputMark == mark else {
                 continue

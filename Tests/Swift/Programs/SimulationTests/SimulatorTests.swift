@@ -2,89 +2,60 @@ import Foundation
 import Simulation
 import Testing
 
-/// Simulations of the production cores. A fixed set of seeds ensures that a regression is found by everyone,
-/// and some new seeds in each run find problems that nobody has thought of. A failure says how to repeat it.
+/// Simulations of production schedulers and workers. Fixed seeds ensure that everyone finds a regression, and
+/// seeds that change with the cores find problems that nobody has thought of. A failure says how to repeat
+/// it.
 @Suite struct SimulatorTests {
-    /// Later seeds whose settings lead to rare trials, such as each kind of contest. If a change to the
-    /// settings leaves a trial out, `isthmus simulate --seed N` shows which seed has it now.
-    private static let rareSeeds: [UInt64] = [
-        128, 132, 162, 171, 183, 189, 214, 218, 219, 234, 237, 246, 249, 250, 255, 259, 286,
-    ]
+    private static let everything = Set(WorkloadName.allCases)
 
-    /// Few seeds, to keep `make test-full` short. `make simulate` runs 10,000 at each level.
-    @Test func guaranteesHold() {
-        let levels: [(FaultLevel, [UInt64])] = [
-            (.none, Array(1...30)), (.light, Array(1...30)), (.heavy, Array(1...120) + Self.rareSeeds),
-        ]
-        var campaign = Campaign()
-        for (faults, seeds) in levels {
-            let tasksBefore = campaign.tasks
-            for seed in seeds {
-                let result = Simulator.run(SimulationOptions(seed: seed, nodes: 5, faults: faults))
-                guard campaign.add(result) else {
-                    Issue.record(Comment(rawValue: result.report(commit: "this one")))
-                    return
-                }
-                #expect(result.steps >= result.options.steps)
-            }
-            #expect(campaign.tasks - tasksBefore > 100 * seeds.count)
-        }
-        // Situations that never occur are not tested.
-        #expect(campaign.coverage.missing(.heavy) == [])
+    @discardableResult private func check(_ options: SimulationOptions) throws -> SimulationResult {
+        let result = Simulator.run(options)
+        try #require(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
+        return result
     }
 
-    /// Seeds that have found a bug. After a change to the simulator, a seed gives another run.
-    @Test func guaranteesHoldForSeedsThatFailed() {
+    /// What never occurs is not tested, so the seeds go on until everything has. `make simulate` runs more.
+    @Test(arguments: WorkloadName.allCases) func guaranteesHold(_ workload: WorkloadName) throws {
         var campaign = Campaign()
-        for (seed, faults) in [(UInt64(644), FaultLevel.heavy), (1_040, .heavy), (127, .light)] {
-            let result = Simulator.run(SimulationOptions(seed: seed, nodes: 5, faults: faults))
-            if !campaign.add(result) { Issue.record(Comment(rawValue: result.report(commit: "this one"))) }
+        for seed in UInt64(1)...600 {
+            for faults in seed <= 12 ? FaultLevel.allCases : [.heavy] {
+                _ = campaign.add(
+                    try check(SimulationOptions(seed: seed, faults: faults, workloads: [workload])))
+            }
+            if seed >= 80, campaign.coverage.missing(.heavy, of: workload).isEmpty { break }
+        }
+        #expect(campaign.coverage.missing(.heavy, of: workload) == [])
+        #expect(campaign.tasks > 10 * campaign.seeds)
+    }
+
+    @Test func guaranteesHoldWhenAllWorkloadsShareACluster() throws {
+        for seed in UInt64(1)...12 {
+            #expect(try check(SimulationOptions(seed: seed, workloads: Self.everything)).tasks > 50)
+        }
+    }
+
+    @Test func guaranteesHoldForEachPairOfWorkloads() throws {
+        for (place, first) in WorkloadName.allCases.enumerated() {
+            for second in WorkloadName.allCases[..<place] {
+                try check(SimulationOptions(seed: 1, workloads: [first, second]))
+            }
         }
     }
 
     /// The seeds change with the behaviour of the cores, so the same commit always gets the same verdict.
-    @Test func guaranteesHoldForNewSeeds() {
-        let first = Simulator.run(SimulationOptions(seed: 1, nodes: 8, faults: .heavy)).traceHash >> 16
-        print("new seeds from \(first) on")
-        var campaign = Campaign()
-        for seed in first..<(first + 25) {
-            let result = Simulator.run(SimulationOptions(seed: seed, nodes: 8, faults: .heavy))
-            guard campaign.add(result) else {
-                Issue.record(Comment(rawValue: result.report(commit: "this one")))
-                return
-            }
-        }
+    @Test func guaranteesHoldForNewSeeds() throws {
+        let first = try check(SimulationOptions(seed: 1, nodes: 8)).traceHash >> 16
+        for seed in first..<(first + 25) { try check(SimulationOptions(seed: seed, nodes: 8)) }
     }
 
-    /// Seeds that have found a bug. After a change to the simulator, a seed gives another run.
-    @Test(arguments: [
-        (UInt64(1_064), 5), (1_682, 5), (2_222, 8), (200_655, 8), (900_172, 8), (900_437, 8), (901_600, 8),
-        (5_208, 5), (7_694, 5), (8_526, 5), (8_822, 5), (9_789, 5), (11_524, 8), (460_241_423_452_674, 8),
-        (1_083, 8), (7_426, 8), (3_002_748, 8), (3_003_182, 8), (35, 8), (4_000_756, 8), (1_000_023, 5),
-        (719, 5), (1_763, 5), (73, 8), (227, 8), (5_210, 8),
-    ])
-    func guaranteesHoldForSeedsThatFailed(_ seed: UInt64, nodes: Int) {
-        let result = Simulator.run(SimulationOptions(seed: seed, nodes: nodes, faults: .heavy))
-        #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
-    }
+    @Test func guaranteesHoldWithAHundredNodes() throws { try check(SimulationOptions(seed: 4, nodes: 100)) }
 
-    @Test(arguments: [UInt64(111), 1_056, 1_764, 1_881])
-    func guaranteesHoldForSeedsThatFailedWithLightFaults(_ seed: UInt64) {
-        let result = Simulator.run(SimulationOptions(seed: seed, nodes: 8, faults: .light))
-        #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
-    }
-
-    @Test func guaranteesHoldWithAHundredNodes() {
-        let result = Simulator.run(SimulationOptions(seed: 1, nodes: 100, faults: .heavy))
-        #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))
-    }
-
-    @Test func aSeedReplaysExactly() {
-        for seed in UInt64(1)...8 {
-            let options = SimulationOptions(seed: seed, nodes: 5, faults: .heavy)
-            let (first, second) = (Simulator.run(options), Simulator.run(options))
-            #expect(first.traceHash == second.traceHash)
-            #expect(first.steps == second.steps)
+    /// Permits and the order of dictionaries differ between the two runs.
+    @Test(arguments: WorkloadName.allCases.map { Set([$0]) } + [everything])
+    func aSeedReplaysExactly(_ workloads: Set<WorkloadName>) {
+        for seed in UInt64(1)...3 {
+            let options = SimulationOptions(seed: seed, workloads: workloads)
+            #expect(Simulator.run(options).traceHash == Simulator.run(options).traceHash)
         }
     }
 
