@@ -526,6 +526,23 @@ folder(
             ], swiftSettings: settings),
     ])
 
+// MARK: Indirect dependencies
+
+// SwiftPM compiles a module again only if a direct dependency has changed. The layout of a struct can depend
+// on an indirect one, and the stale module then crashes. So each target also names its indirect dependencies.
+let libraries = Dictionary(
+    uniqueKeysWithValues: package.targets.filter { $0.type == .regular }.map { ($0.name, $0.dependencies) })
+for target in package.targets {
+    var (seen, pending) = (Set<String>(), target.dependencies[...])
+    var directLeft = pending.count
+    while let dependency = pending.popFirst() {
+        directLeft -= 1
+        guard case .byNameItem(let name, _) = dependency, seen.insert(name).inserted else { continue }
+        if directLeft < 0 { target.dependencies.append(dependency) }
+        pending += libraries[name] ?? []
+    }
+}
+
 // MARK: Several products in one build
 
 // `swift build` makes either one product, which leaves cores idle, or everything, which includes the plugins

@@ -7,6 +7,8 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).resolve().parents[2]
 
 LINES_PER_FILE_MAX = 500
@@ -180,9 +182,23 @@ def test_a_folder_imports_only_itself_and_those_before_it() -> None:
     assert not upwards
 
 
-def test_the_demo_needs_no_package_that_takes_long_to_compile(tmp_path: Path) -> None:
-    command = ["swift", "package", "--scratch-path", tmp_path, "dump-package"]
-    manifest = json.loads(subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE).stdout)
+@pytest.fixture(scope="module")
+def manifest(tmp_path_factory):
+    command = ["swift", "package", "--scratch-path", tmp_path_factory.mktemp("package"), "dump-package"]
+    return json.loads(subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE).stdout)
+
+
+def test_a_change_of_an_indirect_dependency_compiles_a_module_again(manifest):
+    named = {
+        target["name"]: {one["byName"][0] for one in target["dependencies"] if "byName" in one}
+        for target in manifest["targets"]
+    }
+    libraries = {target["name"] for target in manifest["targets"] if target["type"] == "regular"}
+    assert "WorkerServer" in named["LocalCommand"]
+    assert all(named[library] <= direct for direct in named.values() for library in direct & libraries)
+
+
+def test_the_demo_needs_no_package_that_takes_long_to_compile(manifest):
     dependencies = {target["name"]: target["dependencies"] for target in manifest["targets"]}
     packages, pending = set(), ["LocalCommand", "ExecutorCommand", "DemoFunctions", "IsthmusEmbedded"]
     while pending:
