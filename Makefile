@@ -57,7 +57,7 @@ test-oldest: setup-tests ## test each integration on the oldest versions of its 
 test-celery: setup-tests build ## run Celery's own integration tests on Isthmus
 	@.venv/bin/python dev/celery_suite/run.py
 
-test-long: test-samples test-oldest test-celery fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (three hours)
+test-long: test-samples test-oldest test-celery fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (many hours)
 	@LONG=1 dev/test.sh full
 	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 python/tests/dask/test_dask.py
 	@ISTHMUS_EDIT_SEEDS=60 .venv/bin/python -m pytest -q python/tests/cache/test_cached_tasks_random_edits.py
@@ -72,7 +72,7 @@ soak: setup-tests build ## run 100,000 tasks under random faults, and a million 
 mutants: setup-tests ## check that the simulator finds the bugs in Tests/Mutants
 	@dev/mutants.sh
 
-simulate: build ## simulate 10,000 seeds at each fault level, and 3 with 1,000 nodes (two hours)
+simulate: build ## simulate thousands of seeds of each workload, and 3 with 1,000 nodes (several hours)
 	@dev/simulate.sh
 
 docs: ## build the manual as a site in .build/site

@@ -44,6 +44,12 @@ def test_an_executable_starts_with_the_glibc_of_rhel_9(name):
     assert max(map(int, re.findall(r"GLIBC_2\.(\d+)", readelf("--version-info", name)))) <= 34
 
 
+def test_simulated_workloads_can_share_a_cluster():
+    output = subprocess.check_output([BINARY, "simulate", "--objects", "--actors"], text=True)
+    assert "situations of objects" in output
+    assert "situations of actors" in output
+
+
 def test_simulate_starts_the_simulator():
     done = subprocess.run([BINARY, "simulate", "--seed", "3"], check=True, capture_output=True, text=True)
     assert "every promise kept" in done.stdout

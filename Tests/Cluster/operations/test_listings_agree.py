@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
+import os
+import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -192,3 +194,16 @@ def test_actors(lab: Cluster) -> None:
     with lab.clients[0].actor(actor_tasks.Notes) as notes:
         notes.add("tea").result(60)
         soon(check)
+
+
+def test_a_task_whose_executor_died_has_no_run_time(cluster: Cluster) -> None:
+    cluster.scheduler()
+    cluster.worker()
+    client = cluster.client()
+    died = client.options(idempotent=False).submit(os._exit, 1)
+    slept = client.submit(time.sleep, 0.01)
+    assert died.exception(60) is not None
+    assert slept.result(60) is None
+    ran = {task["task"]: task.get("ran_us") for task in cluster.listing("tasks", "--state", "ended")["tasks"]}
+    assert ran[str(died.task_id)] is None
+    assert ran[str(slept.task_id)] >= 10_000

@@ -183,6 +183,7 @@ def test_options_that_contradict_each_other_are_refused(
         (("simulate", "--nodes", "0"), "--nodes 0: it is 1 to 50000"),
         (("simulate", "--seeds", "0"), "--seeds 0: it begins at 1"),
         (("simulate", "--steps", "0"), "--steps 0: it begins at 1"),
+        (("simulate", "--all", "--steps", "9"), "only a run of tasks alone"),
         (("simulate", "--trace", ""), '--trace "" is empty'),
     ],
 )
@@ -308,19 +309,6 @@ def test_cancel_ends_a_waiting_task(cluster: Cluster) -> None:
     assert cluster.listing("cancel", task)["cancelled"] is True
     eventually(future.done, "the client is informed")
     assert future.cancelled()
-
-
-def test_a_task_whose_executor_died_has_no_run_time(cluster: Cluster) -> None:
-    cluster.scheduler()
-    cluster.worker()
-    client = cluster.client()
-    died = client.options(idempotent=False).submit(os._exit, 1)
-    slept = client.submit(tasks.sleep_then, 0.01, 1)
-    assert died.exception(60) is not None
-    assert slept.result(60) == 1
-    ran = {task["id"]: task.get("ran_us") for task in cluster.listing("tasks", "--state", "ended")["tasks"]}
-    assert ran[str(died.task_id)] is None
-    assert ran[str(slept.task_id)] >= 10_000
 
 
 def test_a_drained_worker_finishes_and_leaves(cluster: Cluster, tmp_path: Path) -> None:

@@ -129,3 +129,15 @@ def test_all_threads_of_a_cluster_keep_the_nice_value_of_their_program():
     subprocess.run(
         ["nice", "-n", "5", sys.executable, "-c", program], env=environment, check=True, timeout=60
     )
+
+
+def test_a_worker_that_rejoins_without_executors_still_offers_python(cluster, tmp_path):
+    cluster.scheduler()
+    sick = start_sick_worker(cluster, tmp_path)
+    with killed_at_start(sick, tmp_path):
+        kill_executors(sick)
+        eventually(lambda: cluster.log("sick").count("an executor ended") > 3, "new executors have died")
+        cluster.kill("scheduler")
+        cluster.scheduler(name="second")
+        eventually(cluster.nodes, "the worker has joined again")
+    assert cluster.client().submit(abs, -1).result(DEADLINE_SECONDS) == 1

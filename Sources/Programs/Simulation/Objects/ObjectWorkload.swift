@@ -277,6 +277,13 @@ final class ObjectWorkload: Workload {
         case .store:
             let (message, _) = try record.frame.storeMessage(record.record)
             worker.store?.sends(message)
+            // The worker then repeats outcomes whose objects it has handed over.
+            if case .notice(.dropped) = message, world.options.faults == .heavy, !world.faults.isOver,
+                !worker.isReturning, drainDeadlines[worker.life] != nil,
+                worker.loop?.link.outgoing.retains(.workerFinished) == true
+            {
+                world.inject(.leaderFailure, within: .zero)
+            }
             auditor.workerSends(message, from: worker.session, isAnnouncing: worker.isReturning)
         case .workerFinished:
             guard case let end = try AttemptEnd(record), let object = end.payload.object else { return }

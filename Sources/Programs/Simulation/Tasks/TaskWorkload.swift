@@ -161,6 +161,19 @@ final class TaskWorkload: Workload {
             client.began(run, assignment)
         } else if spec.behaviour != .endless {
             end(run, after: duration)
+        } else if !isAlone {
+            endWithClient(run)
+        }
+    }
+
+    /// A durable cluster goes on with the tasks of a lost client, so nobody would stop an endless one.
+    private func endWithClient(_ run: Run) {
+        run.after(.seconds(5)) { [self] in
+            if auditor.client(run.id.task.session)?.hasLeft == true {
+                end(run, after: .zero)
+            } else {
+                endWithClient(run)
+            }
         }
     }
 

@@ -74,6 +74,8 @@ final class Auditor {
         /// have been running.
         var deaths: [Worker] = []
         var possibleDeaths: [Worker] = []
+        /// The last attempt that the scheduler has blamed for the death of its worker.
+        var blamedAttempt: UInt32?
         /// When the scheduler concluded the task, in the auditor's logical time.
         var concludedAt = Int.max
         /// The number of workers that were lost while they had the task, for any reason.

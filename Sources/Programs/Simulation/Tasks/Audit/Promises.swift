@@ -254,7 +254,7 @@ extension Auditor {
             return
         }
         // If as many attempts as possible were reported as running, the others had only been prefetched.
-        if task.startReported { task.deaths.append(holder) }
+        if task.startReported || task.blamedAttempt == task.attempt { task.deaths.append(holder) }
         let slots = holder.offer.slots + holder.freed.count
         if task.startReported || holder.started < slots || holder.gathers {
             task.possibleDeaths.append(holder)

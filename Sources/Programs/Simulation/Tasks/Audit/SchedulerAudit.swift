@@ -164,7 +164,9 @@ final class SchedulerAudit {
             auditor.concluded(task)
             if reason == .deadlineExceeded { auditor.deadlineNoticed(task) }
         case .notifyStarted: if let task { auditor.cancellationRefused(task) }
-        case .blame: world.expect(lastDeath == world.now, "a task is blamed, and no worker has died", task)
+        case .blame:
+            world.expect(lastDeath == world.now, "a task is blamed, and no worker has died", task)
+            if let task { _ = auditor.update(task) { $0.blamedAttempt = $0.attempt } }
         case _: return
         }
     }

@@ -84,6 +84,10 @@ final class WorkerAudit {
     private func admit(_ order: AttemptOrder, as handle: AttemptHandle) {
         let new = Carried(order)
         carried[handle.index] = new
+        // The scheduler must not take the return of an earlier attempt for that of this one.
+        if order.id.number > 1, order.predecessor != nil, world.faultOccurs(.repeatedReport) {
+            write(.returned) { $0.list(AttemptID(task: order.id.task, number: order.id.number - 1)) }
+        }
         // After faults, attempts may have to be alone because others have died with them.
         guard order.owner == nil, world.options.faults == .none || !auditor.setting.has(.seats),
             order.predecessor == nil, order.devices == 0
@@ -245,11 +249,15 @@ final class WorkerAudit {
         world.plan(within: .microseconds(world.random.element(of: [500, 2_000, 40_000]))) {
             [self, session = worker.session] in
             defer { isRepeating = false }
-            guard worker.session == session, let link = worker.loop?.link.outgoing else { return }
-            link.beginRecord(record.type)
-            link.writer.raw(record.body)
-            link.endRecord()
-            worker.wake()
+            if worker.session == session { write(record.type) { $0.raw(record.body) } }
         }
+    }
+
+    private func write(_ type: RecordType, _ body: (inout ByteWriter) -> Void) {
+        guard let link = worker.loop?.link.outgoing else { return }
+        link.beginRecord(type)
+        body(&link.writer)
+        link.endRecord()
+        worker.wake()
     }
 }
