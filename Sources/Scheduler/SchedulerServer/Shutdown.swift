@@ -104,8 +104,7 @@ final class Shutdown: Part {
             }
         }
         let canFinish = unfinished > 0 && status.slots + status.held > 0
-        let isDelivered = results.areDelivered(to: clients)
-        if !signal.isUrgent, now < until, canFinish || !isDelivered { return }
+        if !signal.isUrgent, now < until, canFinish || !results.areDelivered(to: clients) { return }
         if unfinished > 0 {
             logger.warning("scheduler ends with unfinished tasks", metadata: ["tasks": "\(unfinished)"])
             for client in clients { warnOfDroppedTasks(of: client) }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import sys
+from concurrent.futures import TimeoutError as FutureTimeoutError
 from pathlib import Path
 from typing import Any
 
@@ -155,4 +156,26 @@ def test_a_stopping_leader_admits_what_its_successor_takes_over(cluster: Cluster
     assert passing.result(DEADLINE_SECONDS) == 1
     assert scheduler.wait(DEADLINE_SECONDS) == 0
     assert "unfinished tasks" not in cluster.log("scheduler")
+    cluster.kill("worker")
+
+
+def test_a_stopping_leader_delivers_an_outcome_that_waits_for_the_store(redis: str, cluster: Cluster) -> None:
+    scheduler = cluster.scheduler("--state", redis, "--leader-lease", "60")
+    cluster.worker(slots=2)
+    durable, gate = cluster.client(), cluster.directory / "gate"
+    passing = cluster.client(durability="none").submit(tasks.wait_for_file, str(gate), 1)
+    eventually(passing.running, "the task runs")
+    cluster.expected_dead.add("scheduler")
+    scheduler.terminate()
+    eventually(lambda: "scheduler stops" in cluster.log("scheduler"), "the stop begins")
+    store, log = Redis.from_url(redis), cluster.directory / "log"
+    store.client_pause(int(1000 * DEADLINE_SECONDS), all=False)
+    durable.submit(tasks.append, str(log), "run")
+    eventually(lambda: lines(log), "a task runs whose submission is not stored yet")
+    gate.touch()
+    with pytest.raises(FutureTimeoutError):
+        passing.result(0.5)
+    store.client_unpause()
+    assert passing.result(DEADLINE_SECONDS) == 1
+    assert scheduler.wait(DEADLINE_SECONDS) == 0
     cluster.kill("worker")

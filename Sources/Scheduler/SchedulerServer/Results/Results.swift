@@ -92,7 +92,12 @@ final class Results: Part {
 
     func areDelivered(to clients: [ClientPeer]) -> Bool {
         clients.allSatisfy { $0.link.isDrained && $0.owed.deferred.isEmpty }
-            && objects.uses.isEmpty && chunks.receivers.isEmpty
+            && objects.uses.isEmpty && chunks.receivers.isEmpty && !clients.contains(where: awaitsStore)
+    }
+
+    /// Even an outcome that is not stored itself is sent only when all earlier commits are. O(tasks).
+    private func awaitsStore(_ client: ClientPeer) -> Bool {
+        core.tasks(of: client.handle).contains { core.snapshot(of: $0)?.phase == .ended }
     }
 
     // MARK: Values in the scheduler's store
