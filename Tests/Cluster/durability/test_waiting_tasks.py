@@ -88,3 +88,21 @@ def test_an_idle_task_lends_its_slot_again(cluster: Cluster, tmp_path: Path) -> 
     gate.touch()
     assert waiter.result(DEADLINE_SECONDS) == "done"
     assert lines(log) == ["run"]
+
+
+@pytest.mark.parametrize("needs", [{"gpu": 1}, {"cpu": 0.5}])
+def test_a_task_with_resources_goes_on_in_a_lent_slot(cluster: Cluster, needs: dict) -> None:
+    start_scheduler(cluster)
+    cluster.worker("--gpus", "1")
+    client, log, gate = cluster.client(), cluster.directory / "log", cluster.directory / "gate"
+    actor = client.actor(list)
+    actor.append(7).result(DEADLINE_SECONDS)
+    once = client.options(idempotent=False, resources=needs)
+    future = once.submit(tasks.append_and_wait, str(log), str(gate))
+    eventually(lambda: lines(log), "the task runs in the slot that the actor had")
+    cluster.kill("scheduler")
+    start_scheduler(cluster)
+    eventually(lambda: "worker is back" in cluster.log("scheduler"), "the worker is back")
+    gate.touch()
+    assert future.result(DEADLINE_SECONDS) == "done"
+    assert actor.pop().result(DEADLINE_SECONDS) == 7

@@ -131,8 +131,11 @@ extension Scheduler {
         if task.isGuest { return true }
         guard !workers[worker].isDraining, placement.requirements(of: worker).contains(task.requirement)
         else { return false }
-        if demands.isPlain(task.requirement), !placement.members[Int(worker)].isCounted { return true }
-        return placement.hasRoom(worker, demands.resources(task.requirement))
+        // Slots and cpus do not count. Actors and waiting tasks have lent theirs to other attempts, and this
+        // scheduler learns that only after it has adopted them.
+        var exclusive = demands.resources(task.requirement)
+        exclusive[Resources.cpu] = 0
+        return exclusive.fits(in: placement.left(worker))
     }
 
     /// Exchanges the devices that `occupy` has chosen for those that the attempt uses.

@@ -7,7 +7,7 @@ extension Scheduler {
     func violationOfResources(_ worker: WorkerRow) -> InvariantViolation? {
         let (record, member) = (workers[worker], placement.members[Int(worker)])
         // An attempt that was blocked and has resumed uses its slot and cpu again, even if others have them
-        // now.
+        // now. An adopted attempt may be such a one.
         var (total, slots, lent) = (placement.rooms[Int(worker)].total, record.slots, Resources())
         var (special, taken) = (UInt32(0), Resources())
         var task = record.held.head
@@ -18,7 +18,8 @@ extension Scheduler {
                 taken = taken + demands.resources(requirement)
             }
             if tasks[task].flags.contains(.blocked) { lent = lent + cpu(of: task) }
-            if tasks[task].flags.contains(.resumed) {
+            let isAdopted = takeover.attemptsBeforeAdoption[tasks.handle(task)] != nil
+            if tasks[task].flags.contains(.resumed) || isAdopted {
                 total = total + cpu(of: task)
                 slots += 1
             }
