@@ -34,6 +34,8 @@ final class FailoverAuditor {
 
     /// The outcomes that each worker retains with the numbers of their frames, by its life.
     private var unrecorded: [Int: [(outcome: ReceivedRecord, frame: UInt64)]] = [:]
+    /// The attempts that each worker was told to drop, until it hears that the store has caught up.
+    private var unrecordedRuns: [Int: Set<AttemptID>] = [:]
     /// The outcomes that a leader has refused. They may come from values that were not stored.
     private var refused: Set<[UInt8]> = []
 
@@ -206,11 +208,19 @@ extension FailoverAuditor {
         switch event {
         case .step(.takes(let record, let frame)):
             try takes(ReceivedRecord(record: record, frame: frame), at: worker, loop)
-        case .endsSession: unrecorded[worker.life] = nil
+        case .endsSession:
+            unrecorded[worker.life] = nil
+            if !worker.isReturning { unrecordedRuns[worker.life] = nil }
+        case .wrote(let record) where record.type == .holding:
+            world.expect(
+                unrecordedRuns[worker.life, default: []].isEmpty,
+                "a worker conceals a disowned attempt that the store may not know")
         case .wrote(let record) where record.type == .workerFinished:
             unrecorded[worker.life, default: []].append((record, loop.link.outgoing.lastWritten))
             guard worker.isReturning else { return }
-            world.count(failover: .outcomeRepeated)
+            if try unrecordedRuns[worker.life]?.remove(AttemptEnd(record).head.attempt) == nil {
+                world.count(failover: .outcomeRepeated)
+            }
             world.expect(!refused.contains(record.body), "a worker repeats an outcome that was disowned")
         case .wrote(let record) where record.type == .returned:
             let id = try record.attempts[0]
@@ -241,11 +251,13 @@ extension FailoverAuditor {
             }
             world.expect(!isHeld, "a task is assigned while a worker of the same leader has it", task)
         case .disown:
+            unrecordedRuns[worker.life] = Set(try record.attempts)
             for (outcome, _) in unrecorded[worker.life] ?? []
             where try record.attempts.contains(AttemptEnd(outcome).head.attempt) {
                 refused.insert(outcome.body)
             }
         case .recorded:
+            unrecordedRuns[worker.life] = nil
             while let (outcome, frame) = unrecorded[worker.life]?.first, frame <= record.body.number(at: 0) {
                 unrecorded[worker.life]?.removeFirst()
                 if refused.remove(outcome.body) == nil { forgets(FailoverTask.End(outcome.body[...])) }

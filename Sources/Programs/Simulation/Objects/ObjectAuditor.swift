@@ -212,7 +212,6 @@ final class ObjectAuditor {
 
     private func schedulerSends(_ sent: ReceivedRecord, to session: SessionID) throws {
         switch sent.type {
-        case .assign: checkWholeValue(of: try Attempt(sent).id.task, flags: sent.flags, at: session)
         case .outcome:
             secondTurn.records += 1
             let end = try AttemptEnd(sent)
@@ -222,9 +221,7 @@ final class ObjectAuditor {
             guard case .command(let command) = try sent.frame.storeMessage(sent.record).0 else { return }
             switch command {
             case .keep: world.count(object: .replicated)
-            case .free(let id):
-                freed.insert(id)
-                keepers[id]?.remove(session)
+            case .free(let id): freed.insert(id)
             case .serve(let transfer): serves(transfer, from: session)
             case .close: break
             }
@@ -248,8 +245,7 @@ final class ObjectAuditor {
                     && (!task.isIdempotent || mayLackLineage(task) || abandoned.contains(id.session)),
                 "a result may not be an object", id)
         }
-        // A blocked link sends what was written in earlier turns.
-        let lacksLineage = !task.isIdempotent || isLineageFull && !setting.hasShortWindow
+        let lacksLineage = !task.isIdempotent || isLineageFull
         expect(!task.isDurable || !lacksLineage, "a result without a lineage may be an object", id)
     }
 
@@ -290,7 +286,14 @@ extension ObjectAuditor {
         case .performs(let action, let task): performs(action, on: task)
         case .sends(let record, let session, _): try schedulerSends(record, to: session)
         case .wrote(let record, let session) where record.type == .assign:
-            gives(try Attempt(record).id, to: session)
+            let attempt = try Attempt(record).id
+            checkWholeValue(of: attempt.task, flags: record.flags, at: session)
+            gives(attempt, to: session)
+        case .wrote(let written, let session) where written.type == .store:
+            // The scheduler no longer counts on the copy, even if its command cannot leave yet.
+            if case .command(.free(let id)) = try written.frame.storeMessage(written.record).0 {
+                keepers[id]?.remove(session)
+            }
         case .beginsTurn:
             turn += 1
             let limit = setting.lineageBytesMax

@@ -240,6 +240,11 @@ final class QueueWorkload: ServiceWorkload {
             return message.isConfirmed && !message.isDone && !message.mayBeDone && !isUnknown
         }
         if let label = owed.map(\.label).min() { return "the confirmed message \(label) is lost" }
+        // A put that waits for room would fill the queue again after it is cleared.
+        for client in owner.clients where !client.hasLeft {
+            let put = client.open.first { $0.record.service == "queues" && $0.record.verb == "put" }
+            if let put { return "\(put) is not answered" }
+        }
         return stock.isEmpty ? nil : "the queues still have \(stock.count) messages"
     }
 

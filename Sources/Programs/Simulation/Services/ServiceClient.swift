@@ -8,7 +8,7 @@ final class ServiceClient: Client {
     /// What the auditor knows: how often a leader has given it up.
     var losses = 0
     private unowned let auditor: ServiceAuditor
-    private var open: [SimulatedCall] = []
+    private(set) var open: [SimulatedCall] = []
     private var (lastRequest, answered) = (UInt64(0), UInt64(0))
     /// The protocol allows both the old and the present value of `answered` in a repeated call.
     private let repeatsVerbatim: Bool

@@ -40,7 +40,7 @@ extension ServiceWorkload {
 final class ServicesWorkload: Workload {
     private(set) lazy var auditor = ServiceAuditor(self)
     private(set) var parts: [any ServiceWorkload] = []
-    private var clients: [ServiceClient] = []
+    private(set) var clients: [ServiceClient] = []
     /// The services that are used now. A wave with few of them tries each harder.
     private var active: [any ServiceWorkload] = []
     /// Whether the leader steps down when the next task has made its calls.

@@ -240,6 +240,7 @@ final class ExecutorPool {
     }
 
     private func readRest(of process: ExecutorProcess, take: () -> Bool) {
+        // The process has ended, so an error only means that its socket has nothing more.
         while !process.isClosed, case .bytes? = try? process.child.read(into: &process.input) {
             guard take() else { return }
         }

@@ -13,7 +13,7 @@ package final class SchedulerLink {
 
     private enum Adoption {
         /// The scheduler of the last welcome knows all attempts that are here, but has refused these.
-        case settled(disowned: Set<AttemptID>)
+        case settled(disowned: [AttemptID])
         /// The scheduler has not yet said what it adopts. That of this epoch was the last to know all.
         case awaited(knownIn: Epoch)
     }
@@ -27,6 +27,8 @@ package final class SchedulerLink {
     /// It stays true while the connection is interrupted, because the session then loses nothing.
     private(set) var takesDebugMessages = false
     private(set) var reportAt = Instant.distantFuture
+    /// The link did not take the last report, which may have announced a drain.
+    private var isReportOwed = false
     private var contact = Contact.awaited(giveUpAt: .distantFuture)
     private var adoption = Adoption.settled(disowned: [])
     private var epoch = Epoch(0)
@@ -101,7 +103,10 @@ package final class SchedulerLink {
     func beginReturn(repeating frames: [ReceivedFrame]) {
         var disowned: Set<AttemptID> = []
         if case .settled(let refused) = adoption {
-            (disowned, adoption) = (refused, .awaited(knownIn: epoch))
+            (disowned, adoption) = (Set(refused), .awaited(knownIn: epoch))
+            // The last scheduler may not have stored that these have run. The next one would then tell a
+            // client that cancels their tasks that they have never begun.
+            for attempt in refused { conclude(attempt, .cancelled, .clientRequest, "") }
         }
         do {
             for frame in frames { try repeatOutcomes(of: frame, except: disowned) }
@@ -136,7 +141,7 @@ package final class SchedulerLink {
         for attempt in unstarted { giveBack(attempt) }
     }
 
-    func adopted(except disowned: [AttemptID]) { adoption = .settled(disowned: Set(disowned)) }
+    func adopted(except disowned: [AttemptID]) { adoption = .settled(disowned: disowned) }
 
     // MARK: Records
 
@@ -185,8 +190,8 @@ package final class SchedulerLink {
     func reportSoon(now: Instant) { if isWelcome { reportAt = now } }
 
     func takeDueReport(every interval: Interval, now: Instant) -> Bool {
-        guard now >= reportAt else { return false }
-        reportAt = now + interval
+        guard now >= reportAt || isReportOwed && takesReports else { return false }
+        (reportAt, isReportOwed) = (now + interval, !takesReports)
         return true
     }
 }

@@ -144,10 +144,9 @@ extension Auditor {
         else { return }
         world.coverage.count(.engineUnfit)
         task.isUnfit = true
-        if report.reason == .unservable { return }
         // The function was not called.
         task.mayHaveStarted = false
-        task.runs -= 1
+        if report.reason == .functionNotLoadable { task.runs -= 1 }
     }
 
     private func couldRun(_ task: Task, _ worker: Worker) -> Bool {

@@ -94,7 +94,8 @@ extension Auditor {
     /// Checks that the client was told about a task that ran for long.
     func checkStartWasSeen(_ task: Task) {
         guard isUndisturbed, task.startReported, !task.startSeen else { return }
-        if world.now - task.startReportedAt > .milliseconds(30) {
+        // The outcome may have waited for others, so the end of the attempt counts.
+        if task.changedAt - task.startReportedAt > .milliseconds(30) {
             complain("a task ran for long, and its client was never told", task.id)
         }
     }
