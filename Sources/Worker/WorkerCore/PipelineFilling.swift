@@ -155,14 +155,25 @@ extension WorkerStateMachine {
         }
         guard let victim else { return }
         var index = slots[victim].pipeline.tail
-        for _ in 0..<(slots[victim].pipeline.count / 2) where index != .none {
+        for _ in 0..<(slots[victim].pipeline.count / 2) {
+            index = lastMovable(of: slots[victim], upTo: index)
+            if index == .none { return }
+            attempts[index].request = .steal
+            stealing += 1
+            retract(index, into: &actions)
+        }
+    }
+
+    /// The last attempt up to this one that waits behind another and could run in any slot; or none.
+    private func lastMovable(of slot: Slot, upTo last: AttemptRow) -> AttemptRow {
+        var index = last
+        while index != slot.pipeline.head {
             if attempts[index].isUnstarted, attempts[index].request == .none, !attempts[index].isChained {
-                attempts[index].request = .steal
-                stealing += 1
-                retract(index, into: &actions)
+                return index
             }
             index = attempts[index].previous
         }
+        return .none
     }
 
     func hasIdleSlot(_ kind: ExecutorKind) -> Bool {
@@ -174,7 +185,8 @@ extension WorkerStateMachine {
 
     private func isWorthTaking(from slot: Slot, _ kind: ExecutorKind, now: Instant) -> Bool {
         guard slot.active == kind, slot.pipeline.count > 1 else { return false }
-        return slot.backlog >= Limits.stealAfter || now >= overdue(slot)
+        return (slot.backlog >= Limits.stealAfter || now >= overdue(slot))
+            && lastMovable(of: slot, upTo: slot.pipeline.tail) != .none
     }
 
     /// The time from which the attempts after the first one of the pipeline are better moved elsewhere.
