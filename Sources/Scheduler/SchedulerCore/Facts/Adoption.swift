@@ -56,7 +56,9 @@ extension Scheduler {
             pause(of: survivor.task.row) == .forWorker
         else { return false }
         let (task, worker, row) = (survivor.task.row, survivor.worker.row, tasks[survivor.task.row])
-        let hasRightValues = survivor.wasKnown || row.producers == .none || !row.flags.contains(.idempotent)
+        // A call of an actor cannot simply start again either: the later calls would overtake it.
+        let mayStartAgain = row.flags.contains(.idempotent) && !shared.isCall(task)
+        let hasRightValues = survivor.wasKnown || row.producers == .none || !mayStartAgain
         guard hasRightValues, survivor.attempt > 0, survivor.attempt < row.attempt, canHold(row, on: worker)
         else {
             return false

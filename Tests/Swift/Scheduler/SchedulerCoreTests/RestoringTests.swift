@@ -15,6 +15,7 @@ import Testing
         private var actions: [Action] = []
         private var workers: UInt64 = 0
         private var replayed = 0
+        private var dependencies: [UInt64: [UInt64]] = [:]
         static let client = SessionID(0xc001)
 
         mutating func open() {
@@ -43,10 +44,15 @@ import Testing
         }
 
         mutating func submit(_ sequence: UInt64, idempotent: Bool = true) throws {
+            try submit(sequence, TaskOptions(idempotent: idempotent), after: [])
+        }
+
+        mutating func submit(_ sequence: UInt64, _ options: TaskOptions, after inputs: [UInt64]) throws {
+            dependencies[sequence] = inputs
             let session = try session()
             let admission = scheduler.submit(
                 session, sequence: sequence, function: FunctionKey(0), requirement: RequirementID(0),
-                options: TaskOptions(idempotent: idempotent), dependencies: [], now: .origin, into: &actions)
+                options: options, dependencies: inputs, now: .origin, into: &actions)
             guard case .admitted = admission else { throw ScenarioError("\(sequence) is \(admission)") }
         }
 
@@ -72,7 +78,11 @@ import Testing
                 for action in batch {
                     switch action {
                     case .record(let number, _):
-                        facts.append(StoredFact(scheduler.fact(number)))
+                        var stored = StoredFact(scheduler.fact(number))
+                        if case .submitted(let submission) = stored.fact {
+                            stored.dependencies = dependencies[submission.task.sequence] ?? []
+                        }
+                        facts.append(stored)
                         #expect(facts.count == replayed + Int(number), "numbers have no gaps")
                     case .assign(let task, let attempt, _, _, _):
                         assigned[scheduler.id(of: task).sequence] = attempt
@@ -197,6 +207,32 @@ import Testing
         #expect(adopted == [true, true, true, true])
         world.turn()
         #expect(world.freed == [1], "2 has continued, and another attempt of 3 has reported")
+    }
+
+    @Test func aCallOfAnActorKeepsItsPlaceIfItsWorkerHasMissedALeader() throws {
+        var world = World()
+        world.open()
+        world.openWorker(slots: 4)
+        let plain = TaskOptions(idempotent: true)
+        var (actor, call) = (plain, plain)
+        actor.sharing = .actor(concurrency: 1, restarts: 1, keepsSlot: false)
+        call.sharing = .call(TaskID(session: World.client, sequence: 2))
+        try world.submit(1)
+        try world.submit(2, actor, after: [])
+        world.turn()
+        try world.finish(1)
+        let worker = try #require(try world.snapshot(2).worker)
+        world.absorb(.attemptStarted(try world.task(2), attempt: 1, by: worker))
+        try world.submit(3, call, after: [1])
+        try world.submit(4, call, after: [])
+        try world.submit(5, plain, after: [1])
+        world.turn()
+
+        world.crash(awaitsWorkers: true)
+        world.openWorker(slots: 4)
+        var adopted: [Bool] = []
+        for sequence: UInt64 in 2...5 { adopted.append(try world.offer(sequence, wasKnown: false)) }
+        #expect(adopted == [true, true, true, false])
     }
 
     @Test func attemptNumbersAreNotReused() throws {
