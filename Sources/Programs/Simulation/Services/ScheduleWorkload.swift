@@ -12,6 +12,7 @@ final class ScheduleWorkload: ServiceWorkload {
     /// The labels of all puts, and whether their runs fail.
     private var fails: [UInt64: Bool] = [:]
     private var firstTick: Int64?
+    private var nextTick: Int64 = 0
     /// Those that have started or were refused, and those of them whose end the store has.
     private var (tasks, ended) = (Set<TaskID>(), Set<TaskID>())
     /// What the schedule said of itself when it was removed; null if there was none.
@@ -49,6 +50,7 @@ final class ScheduleWorkload: ServiceWorkload {
     func stored(_ change: Change, of service: String) {
         guard service == "schedules" else { return }
         if change.kind == "put", firstTick == nil { firstTick = change.numbers[1] }
+        if change.kind == "tick" { nextTick = change.numbers[0] }
         guard change.kind == "end" else { return }
         let task = TaskID(session: change.numbers[0], sequence: change.numbers[1])
         world.expect(
@@ -66,7 +68,6 @@ final class ScheduleWorkload: ServiceWorkload {
         return !fails
     }
 
-    /// Both calls are in one frame, so no tick comes between them.
     func collect(as user: ServiceUser) {
         user.call("schedules", "list", "tick") { [self] _, reply in
             let row = reply.value.elements.first
@@ -88,6 +89,9 @@ final class ScheduleWorkload: ServiceWorkload {
     var debt: String? {
         guard let status else { return "the schedule is never listed" }
         let runs = status["runs"]?.number ?? 0
-        return tasks.count == runs ? nil : "\(runs) ticks have \(tasks.count) tasks"
+        // A tick may have come between the listing and the removal.
+        let later = max(0, nextTick - (status["next"]?.number ?? nextTick)) / interval
+        return (runs...runs + later).contains(Int64(tasks.count))
+            ? nil : "\(runs) ticks have \(tasks.count) tasks"
     }
 }
