@@ -276,6 +276,8 @@ package final class WorkerLoop {
     private func leave() {
         stage = .leaving(deadline: now + Self.leaveTimeout)
         for process in executors.living { process.write(.shutdown) }
+        // This turn may have flushed already, and the next one may only come at the deadline.
+        executors.flush(poller)
     }
 
     private func endWhenLeft() {

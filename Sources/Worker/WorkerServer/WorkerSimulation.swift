@@ -66,6 +66,7 @@ extension WorkerLoop {
 
     package var isServing: Bool { if case .serving = stage { true } else { false } }
     package var hasEnded: Bool { if case .ended = stage { true } else { false } }
+    package var hasUnsentRequests: Bool { executors.living.contains { !$0.output.isEmpty } }
     /// The number of sessions whose definitions the worker keeps.
     package var sessionCount: Int { definitions.sessionCount }
 }

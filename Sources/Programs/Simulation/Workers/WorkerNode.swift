@@ -43,6 +43,8 @@ final class WorkerNode: Peer, WorkerSimulation, RecordObserver {
     /// The attempts of the core by their index, and the sessions in which they were assigned.
     private var admitted: [UInt32: (id: AttemptID, session: SessionID)] = [:]
     private var isSignalled = false
+    /// The session in which the worker has begun a drain that it has not reported yet.
+    private var unreportedDrain: SessionID?
 
     init(_ index: Int, offer: WorkerOffer, world: World) {
         self.index = index
@@ -122,7 +124,13 @@ final class WorkerNode: Peer, WorkerSimulation, RecordObserver {
     override func takeTurn() -> Instant {
         guard let loop else { return .distantFuture }
         tell(.beginsTurn)
+        let couldReport = loop.link.takesReports
+        if isSignalled, loop.link.isWelcome { unreportedDrain = session }
         let next = loop.turn(at: localNow, drains: exchange(&isSignalled, with: false))
+        world.expect(!loop.hasUnsentRequests, "\(name) sleeps before it has sent a request to an executor")
+        if couldReport, loop.link.takesReports, !loop.hasEnded {
+            world.expect(unreportedDrain != session, "\(name) does not report that it drains")
+        }
         loop.link.outgoing.observer = self
         if turns % world.checkInterval == 0 { loop.core.checkInvariants() }
         if let failure = loop.failure {
@@ -246,6 +254,7 @@ final class WorkerNode: Peer, WorkerSimulation, RecordObserver {
             }
             tell(.wrote(record))
             if record.type == .holding { isReturning = false }
+            if record.type == .report { unreportedDrain = nil }
         }
     }
 }

@@ -41,7 +41,7 @@ package final class SchedulerLink {
     /// Whether the cluster is durable, so that the work of a session is worth keeping after its end.
     package var keepsWork: Bool { outgoing.retainsFrames }
     /// Reports are left out otherwise, so that they cannot pile up.
-    var takesReports: Bool { isWelcome && !outgoing.isBlocked }
+    package var takesReports: Bool { isWelcome && !outgoing.isBlocked }
 
     var wakeUp: Instant {
         switch contact {
