@@ -10,8 +10,9 @@ package struct Campaign: Sendable {
 
     package init() {}
 
-    /// Whether there were enough seeds for everything to have occurred at least once.
-    package var isLarge: Bool { seeds >= 300 }
+    /// Whether there were enough seeds for everything to have occurred at least once. The rarest situations
+    /// occur once in a few hundred seeds, so a smaller campaign would often miss one by chance.
+    package var isLarge: Bool { seeds >= 3_000 }
 
     /// Adds the result of one run. Returns false if it violated a guarantee.
     package mutating func add(_ result: SimulationResult) -> Bool {

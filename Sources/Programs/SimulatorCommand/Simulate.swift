@@ -12,8 +12,9 @@ struct Simulate: ParsableCommand {
         discussion: """
             Scheduler, workers and clients over a virtual network, clock and store, in one thread: first \
             anything may go wrong, then everything is healed and must end. The same seed gives the same run. \
-            A broken promise ends it with exit code 1 and the story of the task concerned; with --seeds, a \
-            fault or action that never came up does too. The workloads that are named share one cluster.
+            A broken promise ends it with exit code 1 and the story of the task concerned; with 3,000 seeds \
+            or more, a fault or action that never came up does too. The workloads that are named share one \
+            cluster.
             """,
         version: "isthmus \(ProductVersion.text)")
 
@@ -90,9 +91,12 @@ struct Simulate: ParsableCommand {
     private func report(_ campaign: Campaign, took: Interval) throws {
         let milliseconds = max(1, took.nanoseconds / 1_000_000)
         let rate = Int64(campaign.seeds) * 10_000 / milliseconds
+        let speed =
+            rate > 0
+            ? "\(rate / 10).\(rate % 10) seeds/s" : "\(milliseconds / 1_000 / Int64(campaign.seeds)) s/seed"
         var lines = [
             "\(campaign.seeds) seeds, \(campaign.steps) steps, \(campaign.tasks) tasks in "
-                + "\(milliseconds) ms: \(rate / 10).\(rate % 10) seeds/s, every promise kept",
+                + "\(milliseconds) ms: \(speed), every promise kept",
             "trace hash: \(campaign.traceHashText)",
         ]
         for (group, counts) in campaign.coverage.table(of: workloads) {

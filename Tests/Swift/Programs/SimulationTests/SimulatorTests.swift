@@ -48,6 +48,16 @@ import Testing
         for seed in first..<(first + 25) { try check(SimulationOptions(seed: seed, nodes: 8)) }
     }
 
+    @Test func aFewHundredSeedsNeedNotCoverEverything() throws {
+        let result = try check(SimulationOptions(seed: 1, nodes: 1))
+        var campaign = Campaign()
+        for _ in 0..<300 { _ = campaign.add(result) }
+        #expect(!campaign.isLarge)
+        // The smallest campaign of one workload in `make simulate` has this many seeds.
+        for _ in 300..<3_000 { _ = campaign.add(result) }
+        #expect(campaign.isLarge)
+    }
+
     @Test func guaranteesHoldWithAHundredNodes() throws { try check(SimulationOptions(seed: 4, nodes: 100)) }
 
     /// Permits and the order of dictionaries differ between the two runs.

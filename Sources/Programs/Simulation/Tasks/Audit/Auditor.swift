@@ -135,7 +135,7 @@ final class Auditor {
         /// How many of these arrived at the same instant as the latest one.
         private var latest = 0
         private var latestAt = Instant.distantFuture
-        /// Since when the worker has had no attempt. This and the next two are in true time.
+        /// When an attempt last left the worker. This and the next two are in true time.
         private(set) var idleSince: Instant
         var drainedAt = Instant.distantFuture
         var leftAt = Instant.distantFuture
@@ -178,7 +178,8 @@ final class Auditor {
 
         func giveBack(at now: Instant) {
             held -= 1
-            if held == 0 { idleSince = now }
+            // `held` may never reach zero, because the conversions of a closed session end without a report.
+            idleSince = now
         }
     }
 

@@ -30,7 +30,8 @@ extension Auditor {
                 // Its attempt may have come back later in this turn.
                 if task.due?.status == .cancelled { task.due = task.report.flatMap { end(after: $0, task) } }
             }
-            if world.options.faults == .none, task.dispatchesSent == 0 {
+            // An inner run is not counted if its client leaves in the same turn.
+            if world.options.faults == .none, task.dispatchesSent == 0, !isDropped(id.session) {
                 complain("a task has never left, and counts as begun", id)
             }
         }
