@@ -135,7 +135,7 @@ class Hunt:
 
     def search(self, programs: Programs, seconds: float) -> None:
         """Play new seeds with the mutants that are left."""
-        search = Search({name: workloads(programs.files(name)) for name in self.left})
+        search = Search({name: self.workloads(programs.files(name), name) for name in self.left})
         end, lock = time.monotonic() + seconds, threading.Lock()
 
         def work() -> None:
@@ -155,6 +155,12 @@ class Hunt:
         with ThreadPoolExecutor(self.jobs) as pool:
             for job in [pool.submit(work) for _ in range(self.jobs)]:
                 job.result()
+
+    def workloads(self, files: list[str], name: str) -> list[str]:
+        """The workloads of these files. The one that found the mutant last leads, and gets the most time."""
+        run = self._earlier_run(name)
+        earlier = [run[4] or TASKS] if run else []
+        return [*dict.fromkeys(earlier + workloads(files))]
 
     def note(self, name: str, found: Found) -> None:
         self.left.remove(name)

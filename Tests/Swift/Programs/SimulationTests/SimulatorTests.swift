@@ -48,6 +48,11 @@ import Testing
         for seed in first..<(first + 25) { try check(SimulationOptions(seed: seed, nodes: 8)) }
     }
 
+    /// Few seeds reach this. Tests/Mutants/README.md names one in the row `skipped-report-not-repeated`.
+    @Test func aDrainIsReportedIfItBeginsWhileTheLinkIsFull() throws {
+        try check(SimulationOptions(seed: 150, nodes: 8, faults: .none, workloads: [.objects]))
+    }
+
     @Test func aFewHundredSeedsNeedNotCoverEverything() throws {
         let result = try check(SimulationOptions(seed: 1, nodes: 1))
         var campaign = Campaign()
