@@ -8,7 +8,7 @@ from concurrent.futures import CancelledError, ProcessPoolExecutor
 from multiprocessing import get_context
 
 import pytest
-from kit.cancelling import check_answers, gated, noted
+from kit.cancelling import check_answers, gated, in_backlog, noted
 from kit.cluster import DEADLINE_SECONDS, eventually
 from kit.state import lines, up
 
@@ -28,7 +28,7 @@ def test_in_a_backlog_as_in_a_pool(client, tmp_path, options):
     log = tmp_path / "log"
     with ProcessPoolExecutor(2, get_context("spawn")) as pool:
         view = pool if options is None else client.options(**options)
-        futures = [view.submit(noted, log, number) for number in range(3_000)]
+        futures = [view.submit(in_backlog, log, number) for number in range(3_000)]
         futures[300].result(DEADLINE_SECONDS)
         check_answers(futures, [future.cancel() for future in futures], log)
 
@@ -36,7 +36,7 @@ def test_in_a_backlog_as_in_a_pool(client, tmp_path, options):
 def test_in_a_chain(client, tmp_path):
     log, futures = tmp_path / "log", []
     for number in range(3_000):
-        futures.append(client.submit(noted, log, number, *futures[-1:]))
+        futures.append(client.submit(in_backlog, log, number, *futures[-1:]))
     futures[50].result(DEADLINE_SECONDS)
     check_answers(futures, [future.cancel() for future in futures], log)
 
@@ -44,7 +44,7 @@ def test_in_a_chain(client, tmp_path):
 def test_the_calls_of_an_actor_that_remain_keep_their_order(client, tmp_path):
     class Writer:
         def write(self, number):
-            return noted(tmp_path / "log", number)
+            return in_backlog(tmp_path / "log", number)
 
     actor = client.actor(Writer)
     futures = [actor.write(number) for number in range(3_000)]
@@ -55,7 +55,7 @@ def test_the_calls_of_an_actor_that_remain_keep_their_order(client, tmp_path):
 
 
 def test_cancel_all_cancels_only_what_has_not_begun(client, tmp_path):
-    futures = [client.submit(noted, tmp_path / "log", number) for number in range(3_000)]
+    futures = [client.submit(in_backlog, tmp_path / "log", number) for number in range(3_000)]
     futures[300].result(DEADLINE_SECONDS)
     client.cancel_all()
     check_answers(futures, [future.cancelled() for future in futures], tmp_path / "log")
