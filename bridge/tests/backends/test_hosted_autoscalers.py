@@ -16,6 +16,20 @@ from kit.needs import require
 from isthmus import Client
 
 
+class PeakOfTasks(distributed.SchedulerPlugin):
+    """Counts after each change. An adaptive cluster only samples, and sees a short excess by chance."""
+
+    def __init__(self):
+        self.unfinished, self.peak = set(), 0
+
+    def transition(self, key, start, finish, *_, **__):
+        if finish in {"queued", "no-worker", "processing"}:
+            self.unfinished.add(key)
+        else:
+            self.unfinished.discard(key)
+        self.peak = max(self.peak, len(self.unfinished))
+
+
 @pytest.mark.parametrize(
     ("threads", "slots", "workers"),
     [(1, 1, 3), pytest.param(3, 2, 3, marks=pytest.mark.long), pytest.param(2, 1, 2, marks=pytest.mark.long)],
@@ -27,6 +41,7 @@ def test_an_adaptive_dask_grows_from_zero_and_shrinks_around_a_node(threads, slo
         dashboard_address="127.0.0.1:0", scheduler_kwargs={"dashboard": False}, memory_limit=0,
         worker_dashboard_address="127.0.0.1:0",
     ) as dask:  # fmt: skip
+        dask.scheduler.add_plugin(tasks := PeakOfTasks())
         adaptive = dask.adapt(minimum=0, maximum=8, interval="200ms")
         with Client(
             on=f"dask://{dask.scheduler_address}?cooldown=1s", autoscale=(0, 3), slots=slots
@@ -37,6 +52,7 @@ def test_an_adaptive_dask_grows_from_zero_and_shrinks_around_a_node(threads, slo
                 eventually(lambda: len(dask.scheduler.workers) == 1, "Dask retires the other workers")
                 assert actor.pop().result(60) == 1
             eventually(lambda: not dask.scheduler.workers, "Dask retires the last worker")
+        assert tasks.peak <= workers * threads
         assert max(step.get("n", 0) for _, step in adaptive.log) == workers
 
 

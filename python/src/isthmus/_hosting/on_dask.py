@@ -122,6 +122,8 @@ class DaskPool(Pool):
             share = self.demand.get("memory", machine["memory"] * self._threads / machine["CPU"])
             held = json.dumps(self.demand | {"memory": 0 if share == math.inf else int(share)})
             self._placed[name] = address, [], self._unplaced.pop(name)
+            # If Dask saw the node beside the signals that asked for it, it would add workers for both.
+            self._signal(max(len(self._signals) - self._threads, 0))
             self._submit(_Key(name, held, 0, int(self._is_lending), self.cluster), address)
         self._signal(0)
 
@@ -137,7 +139,11 @@ class DaskPool(Pool):
 
     def _signal(self, count: int) -> None:
         # With the setting `no-workers-timeout`, Dask ends them after a while.
-        self._signals = [one for one in self._signals if not one.done()][:count]
+        waiting = [one for one in self._signals if not one.done()]
+        if surplus := waiting[count:]:
+            # Dask hears of this before later submissions, which can overtake the release of a dropped future.
+            self._dask.cancel(surplus)
+        self._signals = waiting[:count]
         self._signals += [
             self._dask.submit(int, key=SIGNAL_PREFIX + uuid.uuid4().hex, resources={SIGNAL_RESOURCE: 1})
             for _ in range(count - len(self._signals))
