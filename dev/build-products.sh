@@ -68,7 +68,7 @@ export SWIFT_DETERMINISTIC_HASHING=1
 export ISTHMUS_BUILD_TARGETS=$* ISTHMUS_INDEX_STORE
 [ ! -v package ] || ISTHMUS_INDEX_STORE=$(swift build "${options[@]}" --show-bin-path)/index/store
 # SwiftPM compiles the manifests of all packages again whenever any variable has changed.
-unset MAKEFLAGS MAKELEVEL MAKEOVE15IDES MFLAGS MAKE_TERMOUT MAKE_TERME15 PART FILTER TESTS BLESS SHUFFLE JOBS
+unset MAKEFLAGS MAKELEVEL MAKEOVERRIDES MFLAGS MAKE_TERMOUT MAKE_TERMERR PART FILTER TESTS BLESS SHUFFLE JOBS
 
 build() {
     # The plan that SwiftPM keeps does not notice a change of ISTHMUS_BUILD_TARGETS.

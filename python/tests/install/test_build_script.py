@@ -56,3 +56,11 @@ def test_another_error_is_not_blamed_on_the_precompiled_headers(builds, tmp_path
     assert builds("touch broken .build/standard.h.pch Sources/b.swift")
     assert (tmp_path / ".build/standard.h.pch").exists()
     assert builds()
+
+
+def test_the_variables_of_make_do_not_reach_swiftpm(builds, tmp_path):
+    (tmp_path / "swift").write_text(SWIFT + "env >variables\n")
+    (tmp_path / "Makefile").write_text("all:\n\tdev/build-products.sh one\n")
+    # Make sets the exported variable itself in a terminal.
+    assert builds("touch Sources/b.swift; export MAKE_TERMERR=/dev/tty; make PART=cache")
+    assert not [line for line in (tmp_path / "variables").read_text().splitlines() if line.startswith("MAKE")]
