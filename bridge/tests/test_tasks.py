@@ -41,6 +41,7 @@ def executor(shared_executor: Executor) -> Executor:
     """No test here ends its executor, so it only has to forget the session of the previous one."""
     shared_executor.send(driver.FORGET_SESSION, driver.SESSION.to_bytes(8, "little"))
     shared_executor.functions.clear()
+    shared_executor.order.clear()
     return shared_executor
 
 
