@@ -48,7 +48,7 @@ class Project:
 
 
 @pytest.fixture(scope="module")
-def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
+def shared_project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
     folder = tmp_path_factory.mktemp("project")
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(folder)
@@ -56,6 +56,13 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
         patch.setenv("PYTHONDONTWRITEBYTECODE", "1")
         with Client(slots=1) as client:
             yield Project(folder, client)
+
+
+@pytest.fixture
+def project(shared_project: Project) -> Project:
+    """What an executor has imported for one test would decide which results it stores for the next."""
+    shared_project.client.restart_executors()
+    return shared_project
 
 
 def script(text: str) -> dict[str, Any]:
