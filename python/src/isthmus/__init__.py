@@ -93,7 +93,7 @@ if TYPE_CHECKING:
 
 _register_with_joblib()
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 __all__ = [
     "ALL_COMPLETED",
