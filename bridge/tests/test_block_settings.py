@@ -82,6 +82,5 @@ def test_settings_of_the_standard_library(python):
 
 
 @pytest.mark.needs("torch", "namespaces")
-@pytest.mark.long
 def test_settings_of_other_libraries():
     run("unshare", "-rn", sys.executable, "-c", CHECK + LIBRARIES, folders=[Path(sys.prefix, "torch")])

@@ -57,7 +57,6 @@ def test_a_registered_task_is_a_function_of_its_own() -> None:
 # The task is refused unless the worker is back within 10 s.
 @pytest.mark.timing
 @pytest.mark.engines("celery")
-@pytest.mark.long
 def test_a_registered_task_that_was_given_up_does_not_run_later(
     client: TaskView, engine: Celery, cluster: Cluster, shop: Any, tmp_path: Path
 ) -> None:

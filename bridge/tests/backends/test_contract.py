@@ -87,7 +87,7 @@ def test_output_and_logs_belong_to_their_task(client: TaskView) -> None:
         assert output.log.endswith(f"WARNING shop: log {number}\n")
 
 
-@pytest.mark.long
+@pytest.mark.full
 def test_large_values(client: TaskView) -> None:
     import numpy as np
 

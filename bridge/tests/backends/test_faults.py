@@ -81,7 +81,6 @@ def test_tasks_survive_a_killed_backend_worker(
 
 
 @pytest.mark.engines(*FOREIGN)
-@pytest.mark.long
 def test_a_terminated_backend_worker_finishes_running_tasks(
     client: TaskView, engine: Engine, cluster: Cluster, tmp_path: Path
 ) -> None:
@@ -185,7 +184,6 @@ def test_a_paused_engine_leaves_and_returns(client: TaskView, engine: Engine, cl
 
 
 @pytest.mark.engines("dask", "celery")
-@pytest.mark.long
 def test_an_engine_that_is_connected_but_cannot_run_tasks_leaves(
     client: TaskView, engine: Engine, cluster: Cluster
 ) -> None:

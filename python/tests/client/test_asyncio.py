@@ -124,7 +124,6 @@ def test_plain_cancel_does_not_stop_a_running_task(cluster: Client, tmp_path: Pa
 
 
 @pytest.mark.parametrize("how", ["one after another", "all at once"])
-@pytest.mark.long
 def test_many_submits_let_the_event_loop_run(stand_ins: StandIns, how: str) -> None:
     count = 20_000
 

@@ -64,7 +64,6 @@ def suites(
     ids=lambda python: python.parent.parent.name,
 )
 @pytest.mark.timeout(600)
-@pytest.mark.long
 def test_suite(python: Path, suites: dict[Path, Suite]) -> None:
     suite = suites[python]
     suite.process.wait()
