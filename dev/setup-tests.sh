@@ -89,12 +89,12 @@ install_torch() {
 
 # It brings aiohttp and prometheus-client, with which Ray and Dask behave differently.
 [ -d .venv/jupyter/jupyter_server_proxy ] || optional jupyter \
-    pip_install --no-compile --target .venv/jupyter jupyter-server==2.21.3 jupyter-server-proxy==4.6.1
+    install_packages --no-compile --target .venv/jupyter jupyter-server==2.21.3 jupyter-server-proxy==4.6.1
 
 # The oldest release that is supported, and the newest.
 for release in 3.0.0 3.1.3; do
     [ -d ".venv/cloudpickle/$release/cloudpickle" ] ||
-        pip_install --no-deps --target ".venv/cloudpickle/$release" "cloudpickle==$release"
+        install_packages --no-deps --target ".venv/cloudpickle/$release" "cloudpickle==$release"
 done
 
 # What a Swift program with IsthmusEmbedded fetches for a bare Python. Only Python 3.10 needs tomli.
@@ -140,7 +140,7 @@ for pin in map(Requirement, sys.stdin.read().splitlines()):
         print(f"{pin.name}{pin.specifier}")' "$version" <<<"$pins")
     # shellcheck disable=SC2086  # It is a list.
     "$2" -m venv --without-pip "$folder" &&
-        pip_install --no-deps --no-compile --only-binary :all: --python-version "$version" \
+        install_packages --no-deps --no-compile --only-binary :all: --python-version "$version" \
             --target "$site" $wanted &&
         "$folder/bin/python" -m compileall -q -x 'site-packages/.*/tests/' "$site" ||
         { rm -rf "$folder" && return 1; }

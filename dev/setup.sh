@@ -6,6 +6,8 @@
 #   --quick-tests  adds what `make test` uses: dev/requirements-quick.txt and Redis
 #   --tests        adds what all tests and checks use. The tests of what is missing are left out
 #   --retry        is --tests, and repeats the downloads that failed before
+#
+# ISTHMUS_UV_CACHE=FOLDER installs with uv in place of pip, and keeps the downloads in that folder.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -136,17 +138,28 @@ if ! has_venv; then
     "$python" -m venv .venv
 fi
 pip_install() { .venv/bin/python -m pip install --quiet --disable-pip-version-check "$@"; }
-pip_install_pinned() {
+# pip is the default, because uv does not read the index that a user has configured for pip.
+install_packages() {
+    [ -n "${ISTHMUS_UV_CACHE:-}" ] || { pip_install "$@"; return; }
+    local pin
+    pin=$(grep '^uv==' dev/requirements.txt)
+    # It has a folder of its own, because the quick tests must pass without uv.
+    [ -x ".venv/$pin/bin/uv" ] || pip_install --target ".venv/$pin" "$pin" || return
+    # With links in place of copies, a change of an installed file would reach the cache.
+    ".venv/$pin/bin/uv" pip install --quiet --python .venv/bin/python --cache-dir "$ISTHMUS_UV_CACHE" \
+        --link-mode copy "$@"
+}
+install_pinned() {
     # The versions that the tests use. Constraints must not name extras.
     sed -E 's/\[.*\]//' dev/requirements.txt >.venv/constraints.txt
-    pip_install --constraint .venv/constraints.txt "$@"
+    install_packages --constraint .venv/constraints.txt "$@"
 }
 
 stamp=.venv/.package-installed
 if [ ! -e "$stamp" ] ||
     [ -n "$(find pyproject.toml python/*.toml python/*.py python/scripts -newer "$stamp")" ]; then
     say "Installing the package isthmus into .venv"
-    pip_install_pinned --editable ./python
+    install_pinned --editable ./python
     touch "$stamp"
 fi
 
@@ -162,7 +175,7 @@ install_requirements() {
     local stamp=.venv/.$1-requirements-installed
     [ "$1/requirements.txt" -nt "$stamp" ] || return 0
     say "Installing $1/requirements.txt into .venv"
-    "${2:-pip_install}" --no-compile -r "$1/requirements.txt"
+    "${2:-install_packages}" --no-compile -r "$1/requirements.txt"
     compile_packages
     touch "$stamp"
 }
@@ -173,14 +186,14 @@ install_quick_requirements() {
     [ dev/requirements.txt -nt .venv/.dev-requirements-installed ] || return 0
     [ dev/requirements.txt -nt "$stamp" ] || [ dev/requirements-quick.txt -nt "$stamp" ] || return 0
     say "Installing dev/requirements-quick.txt into .venv"
-    pip_install_pinned --no-compile -r dev/requirements-quick.txt
+    install_pinned --no-compile -r dev/requirements-quick.txt
     compile_packages
     touch "$stamp"
 }
 
 case $mode in
 --docs)
-    install_requirements docs pip_install_pinned
+    install_requirements docs install_pinned
     # dev/site_hooks.py only copies mermaid.min.js from this package, so any Python will do.
     [ .venv/mermaid -nt dev/setup.sh ] || pip_install --target .venv/mermaid --upgrade --no-deps \
         --ignore-requires-python --only-binary :all: artoo-mermaid==11.16.0

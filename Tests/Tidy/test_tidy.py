@@ -198,6 +198,16 @@ def test_a_change_of_an_indirect_dependency_compiles_a_module_again(manifest):
     assert all(named[library] <= direct for direct in named.values() for library in direct & libraries)
 
 
+def test_each_import_is_a_dependency_in_the_manifest(manifest):
+    """Otherwise the import works or fails with what has been built before."""
+    named = {
+        target["name"]: {one["byName"][0] for one in target["dependencies"] if "byName" in one}
+        for target in manifest["targets"]
+    }
+    missing = {name: imports_of(name) & targets() - named[name] for name in MODULES}
+    assert not {name: others for name, others in missing.items() if others}
+
+
 def test_the_demo_needs_no_package_that_takes_long_to_compile(manifest):
     dependencies = {target["name"]: target["dependencies"] for target in manifest["targets"]}
     packages, pending = set(), ["LocalCommand", "ExecutorCommand", "DemoFunctions", "IsthmusEmbedded"]
