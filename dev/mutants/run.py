@@ -216,6 +216,7 @@ def main() -> int:
         programs.play(Seeds(1, 40, 5, "heavy"), "", TASKS)
         or programs.play(Seeds(1, 40, 5, "heavy"), "", "objects")
         or programs.play(Seeds(1, 40, 5, "heavy"), "", "failover")
+        or programs.play(Seeds(1, 40, 5, "heavy"), "", "actors")
         or programs.play(Seeds(1, 200, 5, "heavy"), "", "journal")
         or programs.test("")
     )

@@ -28,13 +28,14 @@ WORKLOADS = {
         "objects",
     ],
     r".*/SchedulerLink\.swift": ["objects", "failover", TASKS],
+    r".*/SchedulerCore/Sharing/|.*/(Direct\w+|Guests)\.swift": ["actors"],
     r"Sources/Worker/WorkerCore/|Sources/Transport/|.*/Backends/": [TASKS],
-    r"": [TASKS, "failover", "objects"],
+    r"": [TASKS, "failover", "objects", "actors"],
 }
 #: The time of a workload that does not lead counts so many times.
 SIDE_WORKLOAD_WEIGHT = 5
 #: How many seeds of a workload take about a second.
-SEEDS_PER_TURN = {TASKS: 5, "failover": 10, "objects": 20, "journal": 2_000}
+SEEDS_PER_TURN = {TASKS: 5, "failover": 10, "objects": 20, "actors": 10, "journal": 2_000}
 SEEDS_MAX = 10_000
 #: Nodes, faults, and the share of the seeds.
 LEVELS = [(5, "heavy", 1.0), (8, "heavy", 0.5), (5, "none", 0.25), (8, "none", 0.25), (100, "heavy", 0.005)]

@@ -1,5 +1,6 @@
 import ObjectStore
 import SchedulerCore
+import SchedulerServer
 import TaskModel
 import Wire
 import WorkerCore
@@ -25,6 +26,10 @@ final class ActorWorkload: Workload {
         world.setting.turnDelayMax = .microseconds(50)
         world.setting.storeDelayMax = .milliseconds(world.random.element(of: [0, 2]))
         world.setting.snapshotsPerMille /= 20
+        // As in production, the outcome of a large value then waits for a second copy.
+        var stores = StoreSettings(memoryMax: ObjectSetting.ampleBytes, spillMax: 0)
+        (stores.objectBytesMin, stores.chunkBytes) = (4_096, 4_096)
+        (world.setting.plainStores, world.setting.scheduler.objects) = (stores, stores)
         world.setting.waves = 1
         world.setting.waveLength = world.random.element(of: [.milliseconds(300), .seconds(2), .seconds(15)])
     }
@@ -127,7 +132,7 @@ final class ActorWorkload: Workload {
             // An actor that kills each of its processes, and may always start again, would never end.
             case _ where task.isActor: run.beginHosting()
             case .killsExecutor: run.executor?.die()
-            case .returns, .ignoresStops: run.finish(.value, .none, StoredValue(number: 0))
+            case .returns, .ignoresStops: run.finish(.value, .none, task.makeValue())
             }
         }
     }
@@ -145,6 +150,10 @@ final class ActorWorkload: Workload {
             task(id)?.ends(status, attempt: nil, epoch: epoch)
         case .adopted(let attempt, _):
             if task(attempt.task)?.actor != nil { world.count(actor: .guestAdopted) }
+        case .takes(let record, _) where record.type == .returned:
+            for attempt in try record.attempts where task(attempt.task)?.madeObjectIn == attempt.number {
+                world.count(actor: .endedCallReturned)
+            }
         case .takes(let record, _) where record.type == .workerStarted:
             for attempt in try record.attempts {
                 if (task(attempt.task)?.client as? DirectCaller)?.awaitsAnswer == true {
@@ -159,6 +168,11 @@ final class ActorWorkload: Workload {
         switch event {
         case .wrote(let record) where record.type == .returned:
             if task(try record.attempts[0].task)?.actor != nil { world.count(actor: .guestReturned) }
+        case .wrote(let record) where record.type == .workerFinished:
+            let end = try AttemptEnd(record)
+            if end.payload.object != nil {
+                task(end.head.attempt.task)?.madeObjectIn = end.head.attempt.number
+            }
         case .step(.absorbed(.attemptDisowned(let handle))):
             guard let id = worker.loop?.core.id(of: handle), task(id.task) == nil else { return }
             if worker.loop?.core.isAside(handle) == true { world.count(actor: .hostOutlasted) }

@@ -1,6 +1,8 @@
+import ObjectStore
 import SessionTransport
 import TaskModel
 import Wire
+import ZeroMQ
 
 /// An actor, a call of one, or a task that may share its executor, and what is promised about it.
 final class SharedTask: ClientTask {
@@ -19,6 +21,8 @@ final class SharedTask: ClientTask {
     unowned let client: Client
     /// Whether its client has got the value straight from the executor.
     var hasDirectValue = false
+    /// The last attempt whose value has become an object.
+    var madeObjectIn: UInt32?
     /// Whether some leader has ended it, which the store may not have.
     private var mayHaveEnded = false
     private var hasTimeout = false
@@ -70,12 +74,23 @@ final class SharedTask: ClientTask {
     var isOver: Bool { hasOutcome || client.hasLeft }
     /// Whether somebody has asked for its end, or its client may be gone.
     var isUnwanted: Bool { isCancelled || client.hasLeft || client.wasLost }
+    private var hasLostProcess: Bool { runs.contains { !$0.isRunning } }
     var mayBeOver: Bool { mayHaveEnded || isUnwanted }
+
+    /// That of a call may be too large for a direct answer, and also large enough to be an object.
+    func makeValue() -> StoredValue {
+        guard actor != nil, world.random.happens(150) else { return StoredValue(number: 0) }
+        let bytes = [UInt8](repeating: 0, count: world.random.element(of: [2_000, 8_000, 8_000]))
+        return StoredValue(codec: .pickle, inline: nil, attachments: [MessagePart(Message(copying: bytes))])
+    }
 
     /// An executor begins with an attempt.
     func begins(_ run: Run) {
         hostOfAttempt[run.id.number] = run.attempt.head.host
         world.expect(isIdempotent || starts == 1, "what is not idempotent starts twice", id)
+        world.expect(
+            starts == 1 || actor == nil || world.options.faults != .none || actor?.hasLostProcess == true,
+            "a call starts twice although nothing has failed", id)
         world.expect(!hasDirectValue, "a call starts again whose caller has its value", id)
         if isActor {
             if starts > 1 { world.count(actor: .actorRestarted) }
@@ -121,7 +136,8 @@ final class SharedTask: ClientTask {
         world.expect(
             isDirect || host.number >= actor.answeredBy.attempt, "an actor answers from two places", id)
         actor.answeredBy.attempt = max(actor.answeredBy.attempt, host.number)
-        guard case .actor(1, _) = actor.role else { return }
+        // Later calls do not wait while an object gets its second copy.
+        guard case .actor(1, _) = actor.role, madeObjectIn != attempt else { return }
         world.expect(actor.isNext(id, in: 0), "the calls of one caller answer out of order", id)
     }
 

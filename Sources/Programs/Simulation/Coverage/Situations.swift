@@ -40,7 +40,7 @@ enum ActorSituation: UInt8, CaseIterable, BitwiseCopyable {
     case guestCancelled, guestTimedOut, guestReturned, stubbornGuestKilled, poisonBlamed
     case sessionClosed
     case directCallAnswered, directCallReturned, directCallAnnounced, directCallCrashed, directCallTooLate
-    case reportBeforeAnswer, inquiryAnswered
+    case reportBeforeAnswer, inquiryAnswered, endedCallReturned
     // From here on, they need faults.
     case actorRestarted, actorMoved, callLost, guestAdopted, hostOutlasted, twoProcessesOfOneActor
 }

@@ -1,3 +1,4 @@
+import ObjectStore
 import SchedulerCore
 import SchedulerServer
 import SessionCore
@@ -39,6 +40,8 @@ struct ClusterSetting {
     var hasOwners = false
     /// Makes the object store of a worker with this offer, or for nil that of a scheduler.
     var makeStore: (WorkerOffer?) -> AuditedStore? = { _ in nil }
+    /// Those of the stores that nodes have if `makeStore` gives them none. With nil, no value is an object.
+    var plainStores: StoreSettings?
 
     var latency: ClosedRange<Interval>
     /// The longest time from an arrival to a scheduler's turn. Frames that arrive meanwhile share the turn.

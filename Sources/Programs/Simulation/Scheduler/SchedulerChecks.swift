@@ -20,7 +20,8 @@ extension SchedulerNode {
     func replay(_ commits: [[UInt8]]) throws(TransportError) -> [[UInt8]] {
         try FinishedStore.replay(
             commits, configuration, makeAcceptor(isConnected: false),
-            objects: store.map { world.plainStore($0.local.settings) }, now: localNow)
+            objects: (store?.local.settings ?? world.setting.plainStores).map(world.plainStore), now: localNow
+        )
     }
 
     /// A new scheduler that reads the store must get the state that the store describes, and the leader has.

@@ -87,6 +87,8 @@ final class SchedulerNode: Node {
         if let store {
             store.owner = self
             term.loop.use(store.local)
+        } else if let settings = world.setting.plainStores {
+            term.loop.use(world.plainStore(settings))
         }
         links = [:]
         return term

@@ -1,5 +1,6 @@
 // The executor's side of docs/internals/direct-calls.md.
 
+import ObjectStore
 import Posix
 import SchedulerServer
 import SessionTransport
@@ -102,7 +103,8 @@ extension VirtualExecutor {
     /// Returns false if the outcome has to go to the worker.
     func answerDirectly(_ end: AttemptEnd) -> Bool {
         guard let call = direct.unannounced, call.attempt.id == end.head.attempt else { return false }
-        let isAnswered = end.head.status == .value && call.answer(.value(end))
+        let isPlain = end.head.status == .value && end.payload.value?.attachments.isEmpty != false
+        let isAnswered = isPlain && call.answer(.value(end))
         if isAnswered { direct.unannounced = nil } else { announce() }
         return isAnswered
     }

@@ -30,7 +30,7 @@ final class WorkerNode: Peer, WorkerSimulation, RecordObserver {
     /// Counts the processes of all workers from 1, and is their process token.
     let life: Int
     let offer: WorkerOffer
-    /// Nil if it gets no references to objects.
+    /// Nil unless the workload of objects checks its store.
     let store: AuditedStore?
     /// Nil before the start and after the end.
     private(set) var loop: WorkerLoop?
@@ -78,7 +78,7 @@ final class WorkerNode: Peer, WorkerSimulation, RecordObserver {
             configuration.resources["\(kind)"] = UInt64(offer.amounts[kind])
         }
         if world.faults.everHad(.memoryExceeded) { configuration.executorMemoryMax = 1 << 40 }
-        if let store { configuration.objects = store.local.settings }
+        if let storeSettings { configuration.objects = storeSettings }
         loop = made { try WorkerLoop(configuration, simulation: self, context: Self.context, now: localNow) }
         wake()
     }
@@ -170,7 +170,10 @@ final class WorkerNode: Peer, WorkerSimulation, RecordObserver {
         return shape
     }
 
-    var localStore: LocalStore { store?.local ?? world.plainStore(.unbounded) }
+    /// Nil if it gets no references to objects.
+    private var storeSettings: StoreSettings? { store?.local.settings ?? world.setting.plainStores }
+
+    var localStore: LocalStore { store?.local ?? world.plainStore(storeSettings ?? .unbounded) }
 
     func randomNumber() -> UInt64 { UInt64(life * 10_000) }
 
@@ -188,7 +191,7 @@ final class WorkerNode: Peer, WorkerSimulation, RecordObserver {
     }
 
     func hello(from fields: [Field]) -> [Field] {
-        let omitted = ["pid", "memory", "transport", store == nil ? "object_memory" : ""]
+        let omitted = ["pid", "memory", "transport", storeSettings == nil ? "object_memory" : ""]
         var fields = fields.filter { !omitted.contains($0.name) }
         fields.append(Field("transport", .string("\(offer.transport)")))
         if offer.labels != 0 { fields.append(Field("labels", .string(labelLines(offer.labels)))) }

@@ -263,7 +263,9 @@ final class AttemptEnds: Part {
 
     /// Handles the end of an attempt that has made no object.
     private func finish(_ ended: EndedAttempt) {
-        if objects.isInUse, followsUncommitted(ended.report.task) {
+        if objects.isInUse, hasOutcome(of: ended.head.attempt, from: ended.report.worker) {
+            telemetry.count(\.staleOutcomes)
+        } else if objects.isInUse, followsUncommitted(ended.report.task) {
             uncommitted.append((ended, nil))
         } else {
             commit(ended)
@@ -275,6 +277,13 @@ final class AttemptEnds: Part {
     private func followsUncommitted(_ task: TaskHandle) -> Bool {
         guard !uncommitted.isEmpty, let predecessor = core.predecessor(of: task) else { return false }
         return isUncommitted(predecessor)
+    }
+
+    /// Whether the worker has reported the end of this attempt, and the core has not heard of it yet. Only
+    /// that first report counts: the worker has then forgotten the attempt, so it answers an inquiry as if
+    /// the attempt had not begun.
+    func hasOutcome(of attempt: AttemptID, from worker: WorkerHandle) -> Bool {
+        uncommitted.contains { $0.attempt.head.attempt == attempt && $0.attempt.report.worker == worker }
     }
 
     func isUncommitted(_ task: TaskHandle) -> Bool { uncommitted.contains { $0.attempt.report.task == task } }

@@ -93,6 +93,7 @@ final class WorkerRecords: Part {
     /// Handles one attempt of a record `started` or `returned`.
     private func take(_ attempt: AttemptID, in record: Record, from worker: WorkerPeer) {
         guard let task = core.task(attempt.task) else { return }
+        if record.type == .returned, attempts.ends.hasOutcome(of: attempt, from: worker.handle) { return }
         if record.type == .workerStarted {
             absorb(.attemptStarted(task, attempt: attempt.number, by: worker.handle))
             telemetry.feed?.started(task, attempt, on: worker.about.session, at: now)
