@@ -59,7 +59,7 @@ func tests(
     _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = [], computes: Bool = false
 ) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, exclude: exclude,
+        name: name, dependencies: dependencies + ["TestTraits"], exclude: exclude,
         swiftSettings: settings + (computes ? [] : [.unsafeFlags(["-Onone"])]))
 }
 
@@ -365,6 +365,8 @@ folder(
     "Tests/Support",
     [
         .target(name: "TestSupport", swiftSettings: settings),
+        // Programs link TestSupport, and should not need the library of Swift Testing.
+        .target(name: "TestTraits", exclude: ["usable_packages.py"], swiftSettings: settings),
         .target(
             name: "VirtualCluster", dependencies: ["SchedulerCore", "ObjectCore", "TaskModel", heap],
             swiftSettings: settings),

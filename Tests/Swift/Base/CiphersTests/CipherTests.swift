@@ -1,8 +1,9 @@
 import Ciphers
+import TestTraits
 import Testing
 
 /// The expected bytes were computed with Python's `cryptography` and `hmac`.
-@Suite struct CipherTests {
+@Suite(.clockless) struct CipherTests {
     private static let algorithms: [AEAD.Algorithm] = [.aes256GCM, .chaCha20Poly1305]
     private let key = [UInt8](0..<32)
     private let nonce = [UInt8](0..<12)

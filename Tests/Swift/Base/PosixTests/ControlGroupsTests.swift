@@ -1,9 +1,10 @@
 import Foundation
 import Posix
+import TestTraits
 import Testing
 
 /// The files are those that the kernel shows on a host and in containers.
-@Suite struct ControlGroupsTests {
+@Suite(.exclusive) struct ControlGroupsTests {
     private static let unified = "30 25 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw\n"
 
     private func limits(_ groups: String, _ mounts: String, _ files: [String: String]) throws -> [Int?] {

@@ -1,9 +1,10 @@
 import Foundation
 import Posix
+import TestTraits
 import Testing
 
 /// A machine with 1,024,000 bytes, of which 40% are used, and four cpus, of which three are allowed.
-@Suite final class MachineMeterTests {
+@Suite(.exclusive) final class MachineMeterTests {
     private let root = FileManager.default.temporaryDirectory.appending(path: "isthmus-\(UUID())")
 
     deinit { try? FileManager.default.removeItem(at: root) }

@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 import Wire
 
-@Suite struct PackedColumnTests {
+@Suite(.clockless) struct PackedColumnTests {
     @Test func `Vectors are read to their values and written as they were`() throws {
         for vector in try Vector<[NeutralJSON]>.all("column") {
             let column = try withSpan(vector.bytes) { try PackedColumn(decoding: $0) }

@@ -1,11 +1,12 @@
 import Foundation
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 /// Inputs that the fuzzer (Tests/Fuzz) has found, each with the expected result: `refused`, `same` (written
 /// as it was read), or the bytes that are written. Python reads the same lines.
-@Suite struct CorpusTests {
+@Suite(.clockless) struct CorpusTests {
     @Test(arguments: RoundTrip.allCases)
     func `Each input of the corpus has the expected result`(decoder: RoundTrip) throws {
         let lines = try corpus(decoder)

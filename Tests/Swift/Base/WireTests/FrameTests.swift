@@ -1,8 +1,9 @@
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
-@Suite struct FrameTests {
+@Suite(.clockless) struct FrameTests {
     struct HandshakeValue: Decodable, Sendable {
         let lowest: UInt16
         let highest: UInt16

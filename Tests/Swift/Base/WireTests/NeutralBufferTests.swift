@@ -1,9 +1,10 @@
 import Foundation
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
-@Suite struct NeutralBufferTests {
+@Suite(.clockless) struct NeutralBufferTests {
     private final class Owner: ByteOwner {
         let bytes: [UInt8]
 

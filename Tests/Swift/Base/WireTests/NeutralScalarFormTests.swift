@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 import Wire
 
 /// Many values of one type are read and written in the same way as single ones.
-@Suite struct NeutralScalarFormTests {
+@Suite(.clockless) struct NeutralScalarFormTests {
     private static let values: [NeutralValue] = {
         let integers: [Int64] = [
             0, 1, -1, 127, 128, 255, 256, -128, -129, 65_535, -32_768, 1 << 31, 1 << 53, (1 << 53) + 1, .max,

@@ -1,8 +1,9 @@
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
-@Suite struct NeutralValueTests {
+@Suite(.clockless) struct NeutralValueTests {
     @Test func `Vectors are read to their values and written in their shortest form`() throws {
         for vector in try Vector<NeutralJSON>.all("neutral") {
             let read = try withSpan(vector.bytes) { try NeutralValue(decoding: $0) }
@@ -97,7 +98,7 @@ import Wire
     }
 }
 
-@Suite struct NeutralCodingTests {
+@Suite(.clockless) struct NeutralCodingTests {
     struct Point: Codable, Hashable {
         var x: Double
         var y: Float

@@ -1,7 +1,8 @@
 import TaskModel
+import TestTraits
 import Testing
 
-@Suite struct QuantityTests {
+@Suite(.clockless) struct QuantityTests {
     @Test func sizesInEachStyle() {
         func texts(_ bytes: UInt64) -> [String] { [.message, .table, .exact].map { sizeText(bytes, $0) } }
         #expect(texts(0) == ["0 bytes", "0 B", "0 bytes"])

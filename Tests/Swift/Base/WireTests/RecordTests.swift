@@ -1,10 +1,11 @@
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 /// For each record, the bytes of a vector are read as the expected values, and these are written as the same
 /// bytes.
-@Suite struct RecordTests {
+@Suite(.clockless) struct RecordTests {
     struct Definition: Decodable, Sendable {
         let session: UInt64?
         let function: UInt32
@@ -425,7 +426,7 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
 }
 
 /// The records that one kind of peer may send are a subset of all records, with the same names and numbers.
-@Test func `The records that each peer may send`() {
+@Test(.clockless) func `The records that each peer may send`() {
     func check<Subset: RecordSubset>(_: Subset.Type) {
         for record in Subset.allCases {
             #expect(RecordType(rawValue: record.rawValue).map { "\($0)" } == "\(record)")

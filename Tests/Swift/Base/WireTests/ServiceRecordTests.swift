@@ -1,8 +1,9 @@
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
-@Suite struct ServiceRecordTests {
+@Suite(.clockless) struct ServiceRecordTests {
     struct Head: Decodable, Sendable {
         let request: UInt64
         let received: UInt64?

@@ -1,9 +1,10 @@
 import Services
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
-@Suite struct ConsumerTests {
+@Suite(.clockless) struct ConsumerTests {
     @Test func creditThatIsCancelledInTheSameTurnStillGetsWhatIsReady() throws {
         let (rig, session) = (HostRig(now: 1), SessionID(2))
         rig.host.leads(isOpen: { _ in true }, isAwaited: { _ in true })

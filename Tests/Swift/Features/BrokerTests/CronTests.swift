@@ -1,5 +1,6 @@
 import Broker
 import Foundation
+import TestTraits
 import Testing
 
 /// Seconds since 1970 of a text such as "2027-03-28T03:00+02:00" or "2027-03-28T01:00Z".
@@ -8,7 +9,7 @@ func seconds(_ text: String) throws -> Int64 {
     return Int64(try Date(String(whole), strategy: .iso8601).timeIntervalSince1970)
 }
 
-@Suite struct CronTests {
+@Suite(.clockless, .needs(.timeZones)) struct CronTests {
     /// Expects that each time is the tick after the one before it.
     private func expect(
         _ text: String, in name: String = "UTC", _ times: String...,

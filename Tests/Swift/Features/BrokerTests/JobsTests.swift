@@ -1,5 +1,6 @@
 import Services
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
@@ -37,7 +38,7 @@ extension HostRig {
     }
 }
 
-@Suite struct JobsTests {
+@Suite(.clockless) struct JobsTests {
     private let rig = HostRig(now: 1_800_000_000 * second)
     private let threeASecond: [String: NeutralValue] = [
         "rate": .string("r"), "rate_count": .int(3), "rate_period_us": .int(second),

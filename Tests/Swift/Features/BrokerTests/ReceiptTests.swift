@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 import Wire
 
 /// What a client gets that repeats a call after the scheduler has given it up.
-@Suite struct ReceiptTests {
+@Suite(.clockless) struct ReceiptTests {
     private let rig = HostRig(now: 1)
 
     @Test func anAddHasNoSecondEffect() throws {

@@ -1,12 +1,13 @@
 import Services
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 private let (second, minute, hour): (Int64, Int64, Int64) = (1_000_000, 60_000_000, 3_600_000_000)
 private let day = 24 * hour
 
-@Suite struct SchedulesTests {
+@Suite(.clockless, .needs(.timeZones)) struct SchedulesTests {
     private let start: Microseconds
     private let rig: HostRig
 

@@ -1,9 +1,10 @@
 import Broker
 import Foundation
+import TestTraits
 import Testing
 
 /// Tests/Cluster/broker/test_time_zones.py compares all zones with Python's.
-@Suite struct ZoneTests {
+@Suite(.clockless, .needs(.timeZones)) struct ZoneTests {
     /// Foundation has the data with which earlier releases have stored these names.
     @Test func storedNamesKeepTheirMeaning() throws {
         let names = """

@@ -1,5 +1,6 @@
 import CacheCore
 import TaskModel
+import TestTraits
 import Testing
 
 /// A master whose nodes do at once what it waits for.
@@ -52,7 +53,7 @@ private struct Rig {
     }
 }
 
-@Suite struct MasterTests {
+@Suite(.clockless) struct MasterTests {
     @Test func `Only the shards move that a node gains or loses`() {
         var rig = Rig(replicas: 2)
         for id in NodeID(1)...7 { rig.add(id) }

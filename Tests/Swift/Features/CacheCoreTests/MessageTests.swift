@@ -1,6 +1,7 @@
 import CacheCore
 import CacheWire
 import TaskModel
+import TestTraits
 import Testing
 
 private let key = CacheKey([1, 2])
@@ -30,7 +31,7 @@ private let messages: [EncodedMessage] = {
     return (peers + [.request(request), .reply(CacheReply())]).map(\.encoded)
 }()
 
-@Suite struct MessageTests {
+@Suite(.clockless) struct MessageTests {
     @Test func `Each message is read as it was written, and refused if it is cut`() {
         for message in messages {
             #expect(LineMessage(message)?.encoded.bytes == message.bytes)

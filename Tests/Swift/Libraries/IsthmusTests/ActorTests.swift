@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// Actors of both languages, and tasks that share an executor.
-@Suite(.timeLimit(.minutes(3))) struct ActorTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct ActorTests {
     private static let pythonCounter = TaskFunction.python(
         source: """
             class Counter:

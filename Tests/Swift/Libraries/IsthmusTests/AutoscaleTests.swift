@@ -1,9 +1,10 @@
 import Glibc
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
-struct AutoscaleTests {
+@Suite(.exclusive, .needs(.cluster)) struct AutoscaleTests {
     @Test func `Workers come with the tasks, and end with the client`() async throws {
         let client = try await Client.makeEmbedded(
             autoscale: 0...2, python: Build.python, swiftExecutable: try Build.product("TestFunctions"),
@@ -14,7 +15,7 @@ struct AutoscaleTests {
         try await eventually("the worker has ended") { kill(worker, 0) != 0 }
     }
 
-    @Test func `Dask hosts workers for both languages`() async throws {
+    @Test(.needs(.packages("distributed"))) func `Dask hosts workers for both languages`() async throws {
         let source = """
             import distributed
             def start():

@@ -1,8 +1,9 @@
 import Isthmus
+import TestTraits
 import Testing
 
 /// What a client is told about the backends of its tasks.
-@Suite struct BackendTests {
+@Suite(.exclusive, .needs(.cluster)) struct BackendTests {
     @Test func `The outcome says where and why there the task ran`() async throws {
         let client = try await SharedCluster.client
         let options = TaskOptions(placement: .init(kind: .latency, fallback: false))
@@ -12,7 +13,8 @@ import Testing
         #expect(outcome.choice == .onlyOption)
     }
 
-    @Test func `A Swift function feeds a Ray task, which feeds a Swift function`() async throws {
+    @Test(.needs(.packages("ray")))
+    func `A Swift function feeds a Ray task, which feeds a Swift function`() async throws {
         let client = try await Build.makeEmbedded(slots: 1, backends: ["ray?slots=1"])
         let environment = #"{"runtime_env": {"env_vars": {"FACTOR": "3"}}}"#
         let onRay = TaskOptions(placement: .init(backend: "ray", backendOptions: environment))

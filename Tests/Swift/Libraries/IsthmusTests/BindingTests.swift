@@ -1,9 +1,13 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 /// Calls through the files of format 1 in Generated, which 7e748c0a wrote for Tests/Support/BoundModules.
-@Suite(.timeLimit(.minutes(3))) struct BindingTests {
+@Suite(
+    .exclusive, .timeLimit(.minutes(3)), .needs(.cluster),
+    .needs(.packages("numpy", "pandas", "pydantic")))
+struct BindingTests {
     static let started = Task {
         let folder = Build.repository.appending(path: "Tests/Support/BoundModules").resolvingSymlinksInPath()
         return try await Client.makeEmbedded(

@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(3))) struct CacheTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct CacheTests {
     private struct Price: Codable, Equatable {
         var cents: Int
         var tags: [String]

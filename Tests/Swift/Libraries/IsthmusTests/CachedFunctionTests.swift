@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 import Wire
 
-@Suite(.timeLimit(.minutes(3))) struct CachedFunctionTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct CachedFunctionTests {
     @Test func `An equal call returns the stored result until it is refreshed or cleared`() async throws {
         let client = try await Build.makeEmbedded()
         let folder = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString).path

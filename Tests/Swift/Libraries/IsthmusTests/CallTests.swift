@@ -1,8 +1,9 @@
 import Isthmus
+import TestTraits
 import Testing
 
 /// The results of calls, in both languages.
-@Suite(.timeLimit(.minutes(3))) struct CallTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct CallTests {
     struct Point: Codable, Equatable, Sendable {
         var x: Double
         var y: Double

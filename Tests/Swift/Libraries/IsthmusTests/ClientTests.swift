@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// The client itself: views, graphs, initializers, cancelling and closing.
-@Suite(.timeLimit(.minutes(2))) struct ClientTests {
+@Suite(.exclusive, .timeLimit(.minutes(2)), .needs(.cluster)) struct ClientTests {
     private static let sleep = TaskFunction.python("time:sleep")
 
     @Test func `Views have options, which can be changed`() async throws {

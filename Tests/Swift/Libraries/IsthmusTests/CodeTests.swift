@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 /// Python code that a Swift client brings to the workers.
-@Suite struct CodeTests {
+@Suite(.exclusive, .needs(.cluster)) struct CodeTests {
     @Test func `Definitions keep shipped code, and served coroutines share an executor`() async throws {
         let folder = NSTemporaryDirectory() + "/isthmus-test-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 /// How a client is made, and what its errors tell a Swift program.
-@Suite struct ConfigurationTests {
+@Suite(.exclusive, .needs(.cluster)) struct ConfigurationTests {
     @Test @MainActor func `A scope waits for its tasks, and closes its client`() async throws {
         let configuration = Client.Configuration.embedded(slots: 1) {
             ($0.cluster.python, $0.cluster.binary) = (Build.python, Build.binary)

@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// Topics, locks, events, counters and schedules.
-@Suite(.timeLimit(.minutes(3))) struct CoordinationTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct CoordinationTests {
     @Test func `Every subscriber gets each message that it can decode`() async throws {
         let (client, name) = (try await SharedCluster.client, uniqueName())
         let topic = client.topic(name, of: Int.self)
@@ -98,7 +99,7 @@ import Testing
         #expect(try await counter.get() == 6)
     }
 
-    @Test func `A schedule runs its function until it is removed`() async throws {
+    @Test(.needs(.timeZones)) func `A schedule runs its function until it is removed`() async throws {
         let (client, name) = (try await SharedCluster.client, uniqueName())
         let schedule = try await client.schedule(
             name, .every(.seconds(1)), .swift("count"), name, overlap: .skip)

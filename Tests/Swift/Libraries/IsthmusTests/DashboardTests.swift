@@ -1,7 +1,8 @@
 import Isthmus
+import TestTraits
 import Testing
 
-struct DashboardTests {
+@Suite(.exclusive, .needs(.cluster)) struct DashboardTests {
     @Test func `An embedded cluster serves a dashboard on request`() async throws {
         let client = try await Client.makeEmbedded(
             slots: 1, python: Build.python, dashboard: true, binary: Build.binary)

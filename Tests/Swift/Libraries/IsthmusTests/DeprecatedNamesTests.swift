@@ -1,5 +1,6 @@
 import ArgumentParser
 import Isthmus
+import TestTraits
 import Testing
 
 /// A program as it was written for the first release.
@@ -31,7 +32,7 @@ private protocol Runnable {
 
 extension ReleasedProgram: Runnable {}
 
-@Suite struct DeprecatedNamesTests {
+@Suite(.exclusive, .needs(.cluster)) struct DeprecatedNamesTests {
     @Test func `A program with the names of the first release runs`() async throws {
         let program: any Runnable = try ReleasedProgram.parse(["1"])
         try await program.run()

@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// Calls that go straight to the executor of an actor. The faults of servers are tested from Python.
-@Suite(.timeLimit(.minutes(3))) struct DirectCallTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct DirectCallTests {
     private static let log = TaskFunction.python(
         source: """
             import os, signal, time

@@ -1,6 +1,7 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// `isthmus up --state`, which a test can kill and start again.
@@ -41,7 +42,7 @@ final class DurableCluster {
 }
 
 /// Tasks that outlive their scheduler, and tasks that outlive their client.
-@Suite(.timeLimit(.minutes(3))) struct DurableTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct DurableTests {
     private static let negate = TaskFunction.python("operator:neg")
     /// Returns its second argument when the file exists.
     private static let gated = TaskFunction.python(

@@ -1,5 +1,6 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 /// The paths of a built checkout, relative to its test bundle.
@@ -10,15 +11,11 @@ enum Build {
         return folder.appendingPathComponent(name).path
     }
 
-    static let repository = URL(filePath: #filePath).appending(path: "../../../../..").standardized
+    static let repository = URL(filePath: Machine.repository)
 
     static var binary: String? { ProcessInfo.processInfo.environment["ISTHMUS_BINARY"] }
 
-    /// The Python for tasks, from the virtual environment of the checkout.
-    static var python: String? {
-        let path = repository.appending(path: ".venv/bin/python").path
-        return FileManager.default.isExecutableFile(atPath: path) ? path : nil
-    }
+    static var python: String? { Machine.python }
 
     static func makeEmbedded(slots: Int? = 2, backends: [String] = []) async throws -> Client {
         try await Client.makeEmbedded(

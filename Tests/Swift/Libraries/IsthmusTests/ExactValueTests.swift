@@ -1,5 +1,6 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 private let source = """
@@ -98,7 +99,10 @@ private struct Seeded: RandomNumberGenerator {
     }
 }
 
-@Suite(.timeLimit(.minutes(2))) struct ExactValueTests {
+@Suite(
+    .exclusive, .timeLimit(.minutes(2)), .needs(.cluster),
+    .needs(.packages("numpy", "pandas", "pydantic")))
+struct ExactValueTests {
     @Test func `Keys keep their types in Python`() async throws {
         #expect(try await holds("v == {'02134': 1, '007': 2, '7': 3}", for: ["02134": 1, "007": 2, "7": 3]))
         #expect(try await holds("v == [{7: 1}]", for: [[7: 1] as [Int: Int]?]))

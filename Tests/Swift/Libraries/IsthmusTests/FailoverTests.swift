@@ -1,6 +1,7 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// Programs with a log each, in a folder of their own. All are killed at the end.
@@ -38,13 +39,13 @@ private final class Programs {
 
     /// Returns the address of the server.
     func startRedis() async throws -> String {
-        let program = Build.repository.appending(path: ".venv/bin/redis-server")
+        let program = try #require(Machine.redisServer)
         var port = 0
         // These ports are below those that the system gives out. If one is taken, the server ends.
         try await eventually("a free port") {
             port = Int.random(in: 20_000..<32_000)
             let arguments = ["--port", "\(port)", "--bind", "127.0.0.1", "--save", ""]
-            return try await start("redis", program.path, arguments, until: "Ready to accept")
+            return try await start("redis", program, arguments, until: "Ready to accept")
         }
         return "redis://127.0.0.1:\(port)"
     }
@@ -60,7 +61,7 @@ private final class Programs {
     }
 }
 
-@Suite(.timeLimit(.minutes(3)), .enabled(if: Needs.redis)) struct FailoverTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.redis), .needs(.cluster)) struct FailoverTests {
     /// Notes each start in a file, and returns 7 when the gate exists.
     private static let gated = TaskFunction.python(
         source: """

@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// The errors that a caller receives. Other tasks are not affected.
-@Suite(.timeLimit(.minutes(3))) struct FailureTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct FailureTests {
     private func error<Value>(of task: RemoteTask<Value>) async -> IsthmusError? {
         do {
             _ = try await task.value

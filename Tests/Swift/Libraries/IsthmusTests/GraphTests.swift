@@ -2,10 +2,11 @@ import Foundation
 import Isthmus
 import IsthmusGraph
 import Synchronization
+import TestTraits
 import Testing
 
 /// The Python tests compare the kernels with networkx. These cover what the Swift API adds to them.
-@Suite(.timeLimit(.minutes(2))) struct GraphTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct GraphTests {
     /// Two triangles with a bridge from 30 to 40, and a node without edges.
     private static func bridged(directed: Bool = false) throws -> Graph<Int> {
         let edges = [(10, 20), (20, 30), (30, 10), (30, 40), (40, 50), (50, 60), (60, 40), (10, 20)]
@@ -120,7 +121,7 @@ import Testing
         await #expect(throws: CancellationError.self) { try await endless.value }
     }
 
-    @Test(arguments: [false, true])
+    @Test(.needs(.cluster), arguments: [false, true])
     func `A cluster gives the same bits`(directed: Bool) async throws {
         // Enough for several chunks, and for arrays that stay in the object store.
         let edges = (0..<150_000).map { (edge: Int) -> (Int, Int, Double) in

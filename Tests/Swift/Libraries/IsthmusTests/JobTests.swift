@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(3))) struct JobTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct JobTests {
     @Test func `A job is found by its id, with its progress and its result`() async throws {
         let (client, soon) = (try await SharedCluster.client, Date() + 0.2)
         let job = client.job(try await client.enqueue(.swift("reportHalf"), at: soon).id)

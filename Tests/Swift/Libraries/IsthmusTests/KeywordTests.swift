@@ -1,8 +1,9 @@
 import Isthmus
+import TestTraits
 import Testing
 
 /// Tests/Cluster/swift/test_swift_signatures.py has the errors, which are the same for both clients.
-@Suite(.timeLimit(.minutes(3))) struct KeywordTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct KeywordTests {
     private struct Item: Codable, Equatable {
         var size = "small"
         var count = 1

@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 /// Large values are only sent to the client on request.
-@Suite(.timeLimit(.minutes(2))) struct LargeValueTests {
+@Suite(.exclusive, .timeLimit(.minutes(2)), .needs(.cluster)) struct LargeValueTests {
     private static let bytes = TaskFunction.python("builtins:bytes")
     private static let large = 8 << 20
 

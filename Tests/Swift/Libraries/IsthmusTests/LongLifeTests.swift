@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// Clients that run for months.
-@Suite(.timeLimit(.minutes(3))) struct LongLifeTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct LongLifeTests {
     private static let recursionLimit = TaskFunction.python("sys:getrecursionlimit")
 
     @Test func `Each task has a function and options of its own, also across a restart`() async throws {

@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 /// The guarantees of `map`: one call per row, in few tasks, with the results in order.
-@Suite(.timeLimit(.minutes(3))) struct MapTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct MapTests {
     private func all<Value>(_ values: RemoteValues<Value>) async throws -> [Value] {
         var all: [Value] = []
         for try await value in values { all.append(value) }

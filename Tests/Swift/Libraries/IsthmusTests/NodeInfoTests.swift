@@ -1,7 +1,8 @@
 import Isthmus
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(3))) struct NodeInfoTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct NodeInfoTests {
     @Test func `A client lists the workers`() async throws {
         let client = try await Build.makeEmbedded()
         #expect(try await client.submit(.swift("add1"), 1).value == 2)

@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 /// The effects of task options, as seen by a Swift client.
-@Suite struct OptionTests {
+@Suite(.exclusive, .needs(.cluster)) struct OptionTests {
     /// Raises `kind` in the first `times` calls, then returns the number of calls.
     private static let flaky = TaskFunction.python(
         source: """

@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// How long a client tries to reach a lost scheduler, and which errors it then reports.
-@Suite(.timeLimit(.minutes(3))) struct OutageTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct OutageTests {
     /// Starts `isthmus up` as a separate process.
     private static func launch(_ folder: String) throws -> Process {
         let cluster = Process()

@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 /// Calls through Generated/Zoo.swift, which has format 2.
-@Suite(.timeLimit(.minutes(3))) struct PackageBindingTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PackageBindingTests {
     private let client: Client
     private let zoo: Zoo
 

@@ -1,9 +1,10 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
 /// Python packages that workers install for a Swift client.
-@Suite struct PackageTests {
+@Suite(.exclusive, .needs(.cluster)) struct PackageTests {
     private static let makeWheels = """
         import pathlib, runpy
         for version in "12": runpy.run_path(kit)["wheel"](pathlib.Path(folder), "small", version)
@@ -18,7 +19,8 @@ import Testing
         assert (swift, small.__version__) == (python, "1"), both
         """#
 
-    @Test func `Two clients have their own versions, and a third the resolver's words`() async throws {
+    @Test(.needs(.packages("uv")))
+    func `Two clients have their own versions, and a third the resolver's words`() async throws {
         let folder = NSTemporaryDirectory() + "/isthmus-test-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: folder) }
@@ -30,7 +32,7 @@ import Testing
         no-index = true
         find-links = ["."]
         """.write(toFile: folder + "/pyproject.toml", atomically: false, encoding: .utf8)
-        let binary = Build.binary ?? Build.repository.appending(path: ".build/release/isthmus").path
+        let binary = try Build.binary ?? Build.product("isthmus")
         let script = "#!/bin/sh\nXDG_CACHE_HOME='\(folder)' exec '\(binary)' \"$@\"\n"
         try script.write(toFile: folder + "/wrapper", atomically: false, encoding: .utf8)
         try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: folder + "/wrapper")

@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// Swift closures that Python calls.
-@Suite(.timeLimit(.minutes(3))) struct PythonClosureTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PythonClosureTests {
     private static let source = """
         import threading
         lock = threading.Lock()
@@ -26,7 +27,7 @@ import Testing
         module = try await python.makeModule(Self.source)
     }
 
-    @Test func `SciPy minimises a closure`() async throws {
+    @Test(.needs(.packages("scipy"))) func `SciPy minimises a closure`() async throws {
         let cost = PythonFunction { (x: [Double]) in pow(x[0] - 3, 2) }
         let best = try await python.import("scipy.optimize").minimize(cost, [0.0])
         #expect(abs(try await best.x[0].value(as: Double.self) - 3) < 1e-4)

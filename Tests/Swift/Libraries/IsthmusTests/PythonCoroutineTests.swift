@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// The event loop of an interpreter.
-@Suite(.timeLimit(.minutes(3))) struct PythonCoroutineTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PythonCoroutineTests {
     @Test func `Coroutines run side by side`() async throws {
         try await bothWays(
             "queue = asyncio.Queue()",
@@ -36,7 +37,7 @@ import Testing
         }
     }
 
-    @Test func `Entry, body and exit are one task`() async throws {
+    @Test(.needs(.packages("anyio"))) func `Entry, body and exit are one task`() async throws {
         try await bothWays(
             """
             import anyio, contextlib, contextvars
@@ -72,7 +73,8 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<3) func `A timeout fires wherever the body waits`(place: Int) async throws {
+    @Test(.needs(.packages("anyio")), arguments: 0..<3)
+    func `A timeout fires wherever the body waits`(place: Int) async throws {
         let anyio = try await PythonInterpreter.shared.import("anyio")
         let exception = try await pythonException {
             try await anyio.fail_after(0.05).with { scope in
@@ -86,7 +88,8 @@ import Testing
         #expect(exception.type == "TimeoutError")
     }
 
-    @Test func `The awaitables of a library are awaited, in each of their uses`() async throws {
+    @Test(.needs(.packages("aiosqlite")))
+    func `The awaitables of a library are awaited, in each of their uses`() async throws {
         let rows: [[Int]] = try await PythonInterpreter.shared.import("aiosqlite").connect(":memory:").with {
             base in
             try await base.execute("create table t (n)").awaited()
@@ -156,7 +159,8 @@ import Testing
         #expect(try await !own.isIdentical(to: Task { try await module.task() }.value))
     }
 
-    @Test func `Greenlets call closures, and a coroutine makes way after its closure`() async throws {
+    @Test(.needs(.packages("greenlet", "sqlalchemy")))
+    func `Greenlets call closures, and a coroutine makes way after its closure`() async throws {
         let module = try await PythonInterpreter.shared.makeModule(
             """
             import asyncio

@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// How objects travel, and how they and their interpreters end.
-@Suite(.timeLimit(.minutes(3))) struct PythonLifetimeTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PythonLifetimeTests {
     private func waitForEnd(of process: Int) async throws {
         try await eventually("the process ends") {
             !FileManager.default.fileExists(atPath: "/proc/\(process)")

@@ -1,6 +1,7 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// Runs a program in Python and through handles, each on a new module, and compares their lists `log`.
@@ -21,8 +22,9 @@ func bothWays(
 }
 
 /// A line through handles does what the same line does in Python.
-@Suite(.timeLimit(.minutes(3))) struct PythonMeaningTests {
-    @Test func `Numbers, orders and spread arguments arrive unchanged`() async throws {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PythonMeaningTests {
+    @Test(.needs(.packages("numpy", "pandas")))
+    func `Numbers, orders and spread arguments arrive unchanged`() async throws {
         try await bothWays(
             """
             import numpy as np, pandas as pd, zlib
@@ -76,7 +78,7 @@ func bothWays(
         }
     }
 
-    @Test func `Operators are those of Python`() async throws {
+    @Test(.needs(.packages("numpy"))) func `Operators are those of Python`() async throws {
         try await bothWays(
             "import numpy as np",
             """
@@ -160,7 +162,7 @@ func bothWays(
         await python.close()
     }
 
-    @Test func `Collections and rows of any class are decoded`() async throws {
+    @Test(.needs(.packages("pandas"))) func `Collections and rows of any class are decoded`() async throws {
         let module = try await PythonInterpreter.shared.makeModule(
             """
             import os, sqlite3, pandas as pd, weakref

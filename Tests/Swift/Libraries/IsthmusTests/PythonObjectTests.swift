@@ -1,6 +1,7 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// The exception with which `body` fails.
@@ -29,8 +30,8 @@ struct OutOfStock: LocalizedError, Equatable {
 }
 
 /// Python's expressions and statements, through handles.
-@Suite(.timeLimit(.minutes(3))) struct PythonObjectTests {
-    @Test func `A model is trained and used`() async throws {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PythonObjectTests {
+    @Test(.needs(.packages("scikit-learn"))) func `A model is trained and used`() async throws {
         let client = try await SharedCluster.client
         let (x, y, z) = ([[0.0], [1], [9], [10]], ["low", "low", "high", "high"], [[0.5], [9.5]])
         let python = client.python
@@ -91,7 +92,7 @@ struct OutOfStock: LocalizedError, Equatable {
         #expect(try await pythonException { try await python.unheardOf() }.type == "NameError")
     }
 
-    @Test func `Subscripts, tuples and operators`() async throws {
+    @Test(.needs(.packages("numpy"))) func `Subscripts, tuples and operators`() async throws {
         let numpy = try await PythonInterpreter.shared.import("numpy")
         let grid = try await numpy.arange(6).reshape((2, 3))
         try await grid.setItem(0, 1..., to: 9)
@@ -136,7 +137,7 @@ struct OutOfStock: LocalizedError, Equatable {
         #expect(all == [nil, 1, 2])
     }
 
-    @Test func `Large arrays stay valid after their call`() async throws {
+    @Test(.needs(.packages("numpy"))) func `Large arrays stay valid after their call`() async throws {
         let python = try await PythonInterpreter.shared
         let ones = try await python.import("numpy").ones(500_000)
         let kept = try await python.makeObject(ones.value(as: NDArray.self))

@@ -1,6 +1,7 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// A name that no other test on the shared cluster uses.
@@ -33,7 +34,7 @@ private struct Order: Codable, Hashable, Sendable {
     var note: String
 }
 
-@Suite(.timeLimit(.minutes(3))) struct QueueTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct QueueTests {
     @Test func `Messages come by priority and then in order, and not before their delay`() async throws {
         let queue = try await SharedCluster.client.queue(uniqueName(), of: Order.self)
         let orders = (0..<4).map { Order(number: $0, note: "ü") }

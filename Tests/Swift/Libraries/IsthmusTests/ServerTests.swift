@@ -3,10 +3,11 @@ import Isthmus
 import Logging
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// What a server needs of a client: one log, and requests that take their work with them.
-@Suite struct ServerTests {
+@Suite(.exclusive, .needs(.cluster)) struct ServerTests {
     private final class Events: Sendable {
         let all = Mutex<[LogEvent]>([])
     }

@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// Services inside tasks, and when a session ends or fails over.
-@Suite(.timeLimit(.minutes(3))) struct ServiceSessionTests {
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct ServiceSessionTests {
     @Test func `A task lends its only slot while it waits, and leaves nothing behind`() async throws {
         let client = try await Build.makeEmbedded(slots: 1)
         let (input, output) = (

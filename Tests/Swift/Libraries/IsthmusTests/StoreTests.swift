@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// `put`, and the report of the stores.
-@Suite(.timeLimit(.minutes(2))) struct StoreTests {
+@Suite(.exclusive, .timeLimit(.minutes(2)), .needs(.cluster)) struct StoreTests {
     private static let large = 8 << 20
 
     @Test func `put needs no slot`() async throws {
@@ -20,7 +21,7 @@ import Testing
         await client.close()
     }
 
-    @Test func `Both languages read a value that was put`() async throws {
+    @Test(.needs(.packages("numpy"))) func `Both languages read a value that was put`() async throws {
         let client = try await SharedCluster.client
         for count in [3, 1 << 18] {
             let array = try await client.put(try NDArray([Double](repeating: 1, count: count)))

@@ -1,8 +1,9 @@
 import Foundation
 import Isthmus
+import TestTraits
 import Testing
 
-@Suite struct ValueTests {
+@Suite(.exclusive) struct ValueTests {
     @Test func `Arrays keep their elements, shape and type`() throws {
         let matrix = try NDArray([1, 2, 3, 4] as [Float], shape: [2, 2])
         #expect(matrix.dtype == "<f4" && matrix.shape == [2, 2])
@@ -34,7 +35,8 @@ import Testing
         var picture: Data
     }
 
-    @Test(.timeLimit(.minutes(1))) func `Foundation's values are converted to Python's own and back`()
+    @Test(.needs(.cluster), .timeLimit(.minutes(1)))
+    func `Foundation's values are converted to Python's own and back`()
         async throws
     {
         let client = try await SharedCluster.client
@@ -59,7 +61,8 @@ import Testing
         #expect(dynamic["price"] == .decimal(record.price) && dynamic["picture"] == .bytes([0, 255]))
     }
 
-    @Test(.timeLimit(.minutes(1))) func `A value that Foundation cannot hold is an error`() async throws {
+    @Test(.needs(.cluster), .timeLimit(.minutes(1)))
+    func `A value that Foundation cannot hold is an error`() async throws {
         let client = try await SharedCluster.client
         let source = "from decimal import Decimal\ndef f(): return Decimal('1' * 39)"
         let long = try await client.submit(.python(source: source, name: "f"), as: Decimal.self)

@@ -1,10 +1,11 @@
 import Foundation
 import Isthmus
 import TestSupport
+import TestTraits
 import Testing
 
 /// Large `Data` and `NDArray` values are views of shared memory, and behave like any other value.
-@Suite(.timeLimit(.minutes(2))) struct ViewTests {
+@Suite(.exclusive, .timeLimit(.minutes(2)), .needs(.cluster)) struct ViewTests {
     private static let data = Data((0..<(2 << 20)).map { UInt8($0 % 251) })
 
     @Test func `A large result is a view, and nobody else sees a write to it`() async throws {
@@ -34,7 +35,8 @@ import Testing
         #expect(try await shared.value == Self.data)
     }
 
-    @Test func `The elements of a received array are read where they are`() async throws {
+    @Test(.needs(.packages("numpy")))
+    func `The elements of a received array are read where they are`() async throws {
         let client = try await SharedCluster.client
         let count = 1 << 18
         let task = try await client.submit(.python("numpy:arange"), Double(count), as: NDArray.self)
@@ -56,7 +58,8 @@ import Testing
         #expect(try NDArray([Double]()).view(as: Double.self).isEmpty)
     }
 
-    @Test func `A large array shares the program's elements, and does not see later writes`() async throws {
+    @Test(.needs(.packages("numpy")))
+    func `A large array shares the program's elements, and does not see later writes`() async throws {
         var numbers = (0..<1 << 18).map(Int32.init)
         let array = try NDArray(numbers, shape: [2, 1 << 17])
         let start = try array.withSpan(as: Int32.self) {

@@ -2,10 +2,11 @@ import ControlAPI
 import ControlServer
 import Foundation
 import GRPCCore
+import TestTraits
 import Testing
 
 /// Access control, on a Unix socket and over TCP.
-@Suite struct AccessTests {
+@Suite(.exclusive) struct AccessTests {
     private static let certificates = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "Certificates").path()
     private static let old = String(repeating: "a", count: 64)

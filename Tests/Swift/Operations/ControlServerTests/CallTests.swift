@@ -6,9 +6,10 @@ import MetricStore
 import SchedulerServer
 import SwiftProtobuf
 import TaskModel
+import TestTraits
 import Testing
 
-@Suite struct CallTests {
+@Suite(.exclusive) struct CallTests {
     @Test func statusCarriesCountsTotalsAndMetrics() async throws {
         let metrics = MetricsRegistry()
         metrics.makeCounter(label: "isthmus_turns", dimensions: [("loop", "one")]).increment(by: 3)

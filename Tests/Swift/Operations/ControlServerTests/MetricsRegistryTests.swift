@@ -1,9 +1,10 @@
 import CoreMetrics
 import MetricStore
 import TaskModel
+import TestTraits
 import Testing
 
-@Suite struct MetricsRegistryTests {
+@Suite(.exclusive) struct MetricsRegistryTests {
     @Test func aMetricCreatedTwiceIsCountedTogether() {
         let registry = MetricsRegistry()
         registry.makeCounter(label: "frames", dimensions: [("to", "a")]).increment(by: 2)

@@ -4,10 +4,11 @@ import GRPCCore
 import SchedulerServer
 import SwiftProtobuf
 import TaskModel
+import TestTraits
 import Testing
 
 /// Each refusal has a status code, and a message that says what to do.
-@Suite struct RefusalTests {
+@Suite(.exclusive) struct RefusalTests {
     @Test(arguments: [
         (ControlError.unknownTask(FakeCluster.task), RPCError.Code.notFound, "isthmus tasks"),
         (.unknownNode(SessionID(7)), .notFound, "isthmus nodes"),

@@ -1,10 +1,11 @@
 import GossipCore
 import TaskModel
+import TestTraits
 import Testing
 import VirtualGossip
 
 /// Whole clusters in virtual time. `benchmarks/GossipBenchmark` does the same with more members.
-struct ClusterTests {
+@Suite(.clockless) struct ClusterTests {
     private let first = GossipNetwork.id(0)
 
     @Test(arguments: [0, 1, 3]) func falseSuspicionsHaveTheAnalyticRate(helpers: Int) {

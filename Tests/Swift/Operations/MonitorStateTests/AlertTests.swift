@@ -1,6 +1,7 @@
 import MetricStore
 import MonitorState
 import SettingsFile
+import TestTraits
 import Testing
 
 /// An engine that is judged once a second.
@@ -33,7 +34,7 @@ private func lost(_ count: Int64) -> [Metric] {
     (0..<count).map { Metric("isthmus_worker_lost", ["worker": "w\($0)"], .gauge(1)) }
 }
 
-@Suite struct AlertTests {
+@Suite(.clockless) struct AlertTests {
     @Test func aHundredLostWorkersAreOneMessage() throws {
         var rig = try Rig()
         let messages = rig.run(1_000) { lost(min(100, $0 * 25)) }

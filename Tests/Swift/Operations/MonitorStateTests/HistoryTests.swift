@@ -1,9 +1,10 @@
 import MetricStore
 import MonitorState
 import TaskModel
+import TestTraits
 import Testing
 
-@Suite struct HistoryTests {
+@Suite(.clockless) struct HistoryTests {
     @Test func aCounterIsKeptAsItsRateAtEachResolution() {
         var history = MetricHistory(now: 0)
         for second in Int64(1)...4_000 {

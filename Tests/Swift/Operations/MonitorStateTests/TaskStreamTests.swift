@@ -1,5 +1,6 @@
 import MonitorState
 import TaskModel
+import TestTraits
 import Testing
 
 private func bar(_ sequence: Int64, end: Microseconds, ran: Microseconds, hasFailed: Bool = false)
@@ -9,7 +10,7 @@ private func bar(_ sequence: Int64, end: Microseconds, ran: Microseconds, hasFai
     return StreamBar(task, function: 0, end: end, ran: ran, hasFailed: hasFailed)
 }
 
-@Suite struct TaskStreamTests {
+@Suite(.clockless) struct TaskStreamTests {
     @Test func aFloodKeepsItsTotalsItsFailureAndItsLongTask() {
         var stream = TaskStream()
         let worker = stream.lanes(of: SessionID(1))

@@ -1,9 +1,10 @@
 import ScalingCore
 import TaskModel
+import TestTraits
 import Testing
 import VirtualCloud
 
-struct ScalingNodeTests {
+@Suite(.clockless) struct ScalingNodeTests {
     @Test(arguments: [true, false]) func nodesThatNeverComeOrDieYoungCauseNoLoop(dies: Bool) {
         var cloud = makeCloud(pool(0...10))
         if dies { cloud.lifeTime = 15 } else { cloud.startTimes = [.infinity] }

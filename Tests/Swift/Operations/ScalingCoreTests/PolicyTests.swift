@@ -1,8 +1,9 @@
 import ScalingCore
+import TestTraits
 import Testing
 import VirtualCloud
 
-struct ScalingPolicyTests {
+@Suite(.clockless) struct ScalingPolicyTests {
     @Test(arguments: [0, 10]) func aBurstIsAnsweredAtOnceAndThePoolReturnsToItsMinimum(least: Int) {
         var cloud = makeCloud(pool(least...30))
         cloud.step(0.1, [])

@@ -1,8 +1,9 @@
 import ScalingCore
+import TestTraits
 import Testing
 import VirtualCloud
 
-struct ScalingUsualPeakTests {
+@Suite(.clockless, .slowInDebug) struct ScalingUsualPeakTests {
     @Test(arguments: [1, 2] as [UInt64]) func aNoisyDailyPatternWaitsLessAtEqualCost(seed: UInt64) {
         var dice = Dice(state: seed)
         // For eight days, the load jumps every five minutes to between 0.4 and 2 times the level of the hour.

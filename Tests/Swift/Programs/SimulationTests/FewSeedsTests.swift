@@ -1,8 +1,9 @@
 import Simulation
+import TestTraits
 import Testing
 
 /// Each workload with heavy faults, for as few seeds as an unoptimised build plays in seconds.
-@Suite struct FewSeedsTests {
+@Suite(.clockless) struct FewSeedsTests {
     @Test(arguments: WorkloadName.allCases) func guaranteesHold(_ workload: WorkloadName) {
         let result = Simulator.run(SimulationOptions(seed: 1, nodes: 3, workloads: [workload]))
         #expect(result.violation == nil, Comment(rawValue: result.report(commit: "this one")))

@@ -1,8 +1,9 @@
 import Simulation
+import TestTraits
 import Testing
 
 /// The journal on a disk that tears, loses, reorders and misdirects writes, fills up and fails.
-@Suite struct JournalSimulatorTests {
+@Suite(.clockless, .slowInDebug) struct JournalSimulatorTests {
     @Test func nothingConfirmedIsLost() throws {
         for seed in UInt64(1)...2_000 { try JournalSimulator.run(seed: seed) }
     }

@@ -1,11 +1,12 @@
 import Foundation
 import Simulation
+import TestTraits
 import Testing
 
 /// Simulations of production schedulers and workers. Fixed seeds ensure that everyone finds a regression, and
 /// seeds that change with the cores find problems that nobody has thought of. A failure says how to repeat
 /// it.
-@Suite struct SimulatorTests {
+@Suite(.clockless, .slowInDebug) struct SimulatorTests {
     private static let everything = Set(WorkloadName.allCases)
 
     @discardableResult private func check(_ options: SimulationOptions) throws -> SimulationResult {

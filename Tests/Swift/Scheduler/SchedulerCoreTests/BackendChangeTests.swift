@@ -1,9 +1,10 @@
 import SchedulerCore
 import TaskModel
+import TestTraits
 import Testing
 
 /// Exploring other backends pays off when their speed changes, and costs little otherwise.
-@Suite struct BackendChangeTests {
+@Suite(.clockless, .slowInDebug) struct BackendChangeTests {
     /// The cluster's own workers and two engines, with the run time of the function in milliseconds.
     private static func sites(_ native: Int64, _ one: Int64, _ other: Int64) -> [VirtualBackends.Site] {
         [

@@ -1,9 +1,10 @@
 import TaskModel
+import TestTraits
 import Testing
 
 /// The scheduler learns where a function runs fastest. Afterwards, its tasks end almost as early as if the
 /// best backend had been known from the start.
-@Suite struct BackendChoiceTests {
+@Suite(.clockless, .slowInDebug) struct BackendChoiceTests {
     typealias Site = VirtualBackends.Site
 
     static let clusters: [[Site]] = [

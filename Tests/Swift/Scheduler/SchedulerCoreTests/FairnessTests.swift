@@ -1,10 +1,11 @@
 import SchedulerCore
 import TaskModel
+import TestTraits
 import Testing
 import VirtualCluster
 
 /// How sessions share the time of workers, and how long they wait for it.
-@Suite struct FairnessTests {
+@Suite(.clockless, .slowInDebug) struct FairnessTests {
     private static let long = Interval.milliseconds(50)
     private static let short = Interval.milliseconds(1)
     /// What ordinary tasks require, and what some others do.

@@ -1,10 +1,11 @@
 import Foundation
 import SchedulerCore
+import TestTraits
 import Testing
 
 /// docs/internals/task-lifecycle.md must show the transitions that the code allows. `BLESS=1` updates the
 /// diagram.
-@Suite struct LifecycleTests {
+@Suite(.clockless) struct LifecycleTests {
     private static let page = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "../../../../docs/internals/task-lifecycle.md").standardizedFileURL
 

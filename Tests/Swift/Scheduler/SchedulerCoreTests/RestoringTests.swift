@@ -1,10 +1,11 @@
 import SchedulerCore
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 
 /// What happens to tasks when their scheduler is lost and another one is restored from its facts.
-@Suite struct RestoringTests {
+@Suite(.clockless) struct RestoringTests {
     /// A scheduler with one session, one worker, and a store that keeps what it confirms.
     private struct World: ~Copyable {
         var scheduler = Scheduler(.durable)

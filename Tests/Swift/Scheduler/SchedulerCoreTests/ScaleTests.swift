@@ -1,9 +1,10 @@
 import SchedulerCore
 import TaskModel
+import TestTraits
 import Testing
 
 /// Checks that nothing grows, recurses or is traversed as a whole when there are very many tasks.
-@Suite struct ScaleTests {
+@Suite(.clockless, .slowInDebug) struct ScaleTests {
     /// One session, one worker, and a store that confirms records immediately.
     private struct World: ~Copyable {
         var scheduler = Scheduler()

@@ -1,8 +1,9 @@
 import SchedulerCore
+import TestTraits
 import Testing
 
 /// Events and actions are copied millions of times, and millions of tasks may be waiting.
-@Suite struct SizeTests {
+@Suite(.clockless) struct SizeTests {
     @Test func eventsAndActionsAreSmall() {
         #expect(MemoryLayout<Action>.stride <= 24)
         #expect(MemoryLayout<Event>.stride <= 32)

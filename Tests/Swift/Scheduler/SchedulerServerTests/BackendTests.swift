@@ -1,10 +1,11 @@
 import SchedulerServer
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 /// Workers that represent another engine, over the wire.
-@Suite(.serialized) struct BackendTests {
+@Suite(.exclusive) struct BackendTests {
     private static let ray = [Field("backend", .string("ray"), matters: true)]
 
     @Test func tasksGoToTheBackendThatTheyAskFor() async throws {

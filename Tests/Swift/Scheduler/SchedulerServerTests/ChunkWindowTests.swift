@@ -1,5 +1,6 @@
 import ChunkTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
@@ -33,7 +34,7 @@ private struct ModelLink {
     }
 }
 
-@Suite struct ChunkWindowTests {
+@Suite(.exclusive) struct ChunkWindowTests {
     @Test func aLongLinkStaysFullFromOneTransferToTheNext() throws {
         var link = ModelLink(roundTrip: 50)
         #expect(try link.transfer(chunks: 400).took < 1_200)

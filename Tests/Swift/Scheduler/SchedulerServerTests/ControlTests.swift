@@ -2,11 +2,12 @@ import SchedulerServer
 import SessionTransport
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 import Wire
 
 /// The requests of operators.
-@Suite(.serialized) struct ControlTests {
+@Suite(.exclusive) struct ControlTests {
     @Test func explainSaysWhatATaskWaitsFor() async throws {
         let cluster = try await TestCluster()
         let client = try TestClient(cluster, python: "3.12").connected()

@@ -1,11 +1,12 @@
 import SchedulerServer
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 /// Gpus over the wire: how they are assigned, and which requests are refused.
-@Suite(.serialized) struct DeviceTests {
+@Suite(.exclusive) struct DeviceTests {
     @Test func anAssignmentNamesItsDevices() async throws {
         let cluster = try await TestCluster()
         let offer = [Field("resource.gpu", .unsigned(2_000))]

@@ -3,11 +3,12 @@ import SchedulerServer
 import SessionTransport
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 import Wire
 
 /// Peers that leave, violate the protocol, or request something impossible.
-@Suite(.serialized) struct FailureTests {
+@Suite(.exclusive) struct FailureTests {
     @Test func tasksOfAClientThatLeftAreDropped() async throws {
         let cluster = try await TestCluster()
         let worker = try TestWorker(cluster).connected()

@@ -5,11 +5,12 @@ import ServiceLifecycleTestKit
 import SessionTransport
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 import Wire
 
 /// Many tasks, and the end of a scheduler that still has some.
-@Suite(.serialized) struct LoadTests {
+@Suite(.exclusive) struct LoadTests {
     /// Finishes every attempt until the client has all outcomes. Returns the number of outcomes and
     /// attempts.
     private func work(_ client: TestClient, _ worker: TestWorker, tasks: Int) throws -> (

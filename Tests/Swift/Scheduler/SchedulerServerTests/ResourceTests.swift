@@ -1,10 +1,11 @@
 import SchedulerServer
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 /// Tasks that ask for resources and labels, over the wire.
-@Suite(.serialized) struct ResourceTests {
+@Suite(.exclusive) struct ResourceTests {
     @Test func aTaskRunsOnlyWhereItsResourcesAre() async throws {
         let cluster = try await TestCluster()
         let small = try TestWorker(cluster, slots: 4, name: "small").connected()

@@ -4,11 +4,12 @@ import SchedulerServer
 import SessionTransport
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 import Wire
 
 /// What a scheduler stores, and the batches that it keeps.
-@Suite struct StateTests {
+@Suite(.exclusive) struct StateTests {
     @Test func aSnapshotMayHaveMoreFunctionsThanAClientAtOnce() async throws {
         let (state, count) = (try TestState(), 16_385)
         let first = try await TestCluster(state: state) { $0.unservableGrace = nil }

@@ -1,11 +1,12 @@
 import SchedulerServer
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 /// What the next scheduler knows, and what workers keep for it.
-@Suite struct SuccessorTests {
+@Suite(.exclusive) struct SuccessorTests {
     let state: TestState
 
     init() throws { state = try TestState() }

@@ -1,11 +1,12 @@
 import SchedulerServer
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 /// The way of a task through the scheduler and back, with simulated peers that speak the wire protocol.
-@Suite(.serialized) struct TaskFlowTests {
+@Suite(.exclusive) struct TaskFlowTests {
     @Test func aTaskGoesToAWorkerAndItsOutcomeBack() async throws {
         let cluster = try await TestCluster()
         let worker = try TestWorker(cluster).connected()

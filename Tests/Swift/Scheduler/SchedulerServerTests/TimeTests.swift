@@ -1,11 +1,12 @@
 import SchedulerServer
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 import Wire
 
 /// Retries, delays and deadlines, over the wire.
-@Suite(.serialized) struct TimeTests {
+@Suite(.exclusive) struct TimeTests {
     /// The summary that an executor sends with an exception.
     private static func summary(_ name: String, bases: [String]? = nil) throws -> [UInt8] {
         var pairs = [

@@ -1,11 +1,12 @@
 import SchedulerServer
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 /// How large values are sent to the workers that need them.
-@Suite struct ValueTests {
+@Suite(.exclusive) struct ValueTests {
     private static let value = [UInt8](repeating: 7, count: 70_000)
 
     private static func tasks(_ record: TestRecord) throws -> [TaskID] {

@@ -1,11 +1,12 @@
 import SchedulerServer
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 
 /// Large values are only sent to a client on request.
-@Suite struct WantTests {
+@Suite(.exclusive) struct WantTests {
     private static let value = [UInt8](repeating: 7, count: 70_000)
 
     @Test func aLargeValueIsOnlySentOnRequest() async throws {

@@ -1,10 +1,11 @@
 import ObjectCore
 import ObjectStore
 import TaskModel
+import TestTraits
 import Testing
 
 /// How one store serves claims.
-@Suite struct ClaimTests {
+@Suite(.exclusive) struct ClaimTests {
     private static func object(_ number: UInt64, bytes: Int) -> SizedObject {
         SizedObject(ObjectID(task: TaskID(session: SessionID(1), sequence: number), number: 1), bytes: bytes)
     }

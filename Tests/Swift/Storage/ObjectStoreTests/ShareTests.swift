@@ -1,9 +1,10 @@
 import ObjectCore
 import TaskModel
+import TestTraits
 import Testing
 
 /// The shares of a store's memory. They only concern speed, so the simulation sees no wrong result in a slip.
-@Suite struct ShareTests {
+@Suite(.exclusive) struct ShareTests {
     private struct Probe: ~Copyable {
         var store = Store(StoreBounds(memoryMax: 100, spillMax: 1_000))
 

@@ -1,10 +1,11 @@
 import Posix
 import StateStore
 import TaskModel
+import TestTraits
 import Testing
 
 /// What every store promises to its scheduler.
-@Suite struct ContractTests {
+@Suite(.exclusive) struct ContractTests {
     @Test(arguments: StoreKind.available)
     func aNewStateIsEmptyAndConfirmsCommits(_ kind: StoreKind) throws {
         let fixture = try kind.makeFixture()

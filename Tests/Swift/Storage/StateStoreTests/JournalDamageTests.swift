@@ -2,10 +2,11 @@ import Foundation
 import Posix
 import StateStore
 import TaskModel
+import TestTraits
 import Testing
 
 /// A small journal with a snapshot of two commits and three commits after it, damaged in every way.
-@Suite struct JournalDamageTests {
+@Suite(.exclusive) struct JournalDamageTests {
     static let headerBytes = 64
     static let recordHeaderBytes = 16
     let fixture = JournalFixture()

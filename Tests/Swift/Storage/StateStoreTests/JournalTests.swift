@@ -2,10 +2,11 @@ import Foundation
 import Posix
 import StateStore
 import TaskModel
+import TestTraits
 import Testing
 
 /// The journal on real files: its directory, its lock and its size.
-@Suite struct JournalTests {
+@Suite(.exclusive) struct JournalTests {
     let fixture = JournalFixture()
 
     @Test func theDirectoryIsPrivate() throws {

@@ -1,8 +1,9 @@
 import StateStore
 import TaskModel
+import TestTraits
 import Testing
 
-@Suite struct LeaseTests {
+@Suite(.exclusive) struct LeaseTests {
     private func at(_ milliseconds: Int64) -> Instant { .origin + .milliseconds(milliseconds) }
 
     @Test func aStandbyAsksWhenTheLeaseOfAnotherEnds() {

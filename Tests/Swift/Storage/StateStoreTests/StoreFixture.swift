@@ -3,6 +3,7 @@ import Posix
 import StateStore
 import TaskModel
 import TestSupport
+import TestTraits
 
 /// One state, on which a test can open any number of stores.
 protocol StoreFixture: AnyObject {
@@ -15,7 +16,7 @@ enum StoreKind: CaseIterable, Sendable {
     case journal
     case redis
 
-    static let available = allCases.filter { $0 != .redis || Needs.redis }
+    static let available = allCases.filter { $0 != .redis || Need.redis.isWanted }
     static let durable = available.filter { $0 != .memory }
 
     /// An empty state, whose stores want a snapshot after a few KiB.

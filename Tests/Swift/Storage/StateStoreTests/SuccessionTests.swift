@@ -1,8 +1,9 @@
 import StateStore
 import TaskModel
+import TestTraits
 import Testing
 
-@Suite struct SuccessionTests {
+@Suite(.exclusive) struct SuccessionTests {
     /// What a leader answers to reports, given when it has last heard peers and listened, in seconds.
     private func answers(_ reach: Reach, _ times: (near: Int64, far: Int64, now: Int64)...) -> [Bool] {
         var succession = Succession(now: .origin)

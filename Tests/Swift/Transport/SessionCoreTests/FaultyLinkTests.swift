@@ -1,10 +1,11 @@
 import SessionCore
 import TaskModel
+import TestTraits
 import Testing
 
 /// Two sessions with a link that loses, repeats, reorders, delays and cuts. After the faults have stopped,
 /// everything that was sent must have been delivered, once and in order.
-@Suite struct FaultyLinkTests {
+@Suite(.clockless, .slowInDebug) struct FaultyLinkTests {
     @Test(arguments: 1...200) func everythingArrivesOnceAndInOrder(seed: Int) {
         var pair = Pair(seed: UInt64(seed))
         pair.link.faults = Faults(

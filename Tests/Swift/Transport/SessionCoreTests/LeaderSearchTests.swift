@@ -1,9 +1,10 @@
 import SessionCore
 import TaskModel
+import TestTraits
 import Testing
 
 /// How the connecting side finds the leader among its addresses.
-@Suite struct LeaderSearchTests {
+@Suite(.clockless) struct LeaderSearchTests {
     /// What happens to a hello at an address.
     private enum Scheduler {
         case down, paused, standby, deposed

@@ -1,9 +1,10 @@
 import SessionCore
 import TaskModel
+import TestTraits
 import Testing
 
 /// When silent peers are given up, with the default times.
-@Suite struct OutageWatchTests {
+@Suite(.clockless) struct OutageWatchTests {
     private struct Peer {
         var machine: Int?
         var isWorker = true

@@ -1,12 +1,13 @@
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import ZeroMQ
 
 /// The connection is interrupted and re-established. Nothing is lost, repeated or out of order.
-@Suite(.serialized) struct BrokenConnectionTests {
+@Suite(.exclusive) struct BrokenConnectionTests {
     @Test(arguments: Transport.breakable) func aHundredThousandFramesSurviveInterruptions(
         over transport: Transport
     ) throws {

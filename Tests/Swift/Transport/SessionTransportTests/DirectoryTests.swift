@@ -2,11 +2,12 @@ import Foundation
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import ZeroMQ
 
 /// The access to a Unix socket is controlled by its directory.
-@Suite struct DirectoryTests {
+@Suite(.exclusive) struct DirectoryTests {
     @Test func aDirectoryThatOthersMayEnterIsRefused() throws {
         let folder = try ScratchFolder()
         try FileManager.default.setAttributes([.posixPermissions: 0o755], ofItemAtPath: folder.path)

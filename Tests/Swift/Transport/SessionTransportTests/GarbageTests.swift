@@ -2,13 +2,14 @@ import Glibc
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import ZeroMQ
 
 /// Invalid input on any port does no harm. Its sender gets a refusal or no answer, and others are not
 /// affected.
-@Suite(.serialized) struct GarbageTests {
+@Suite(.exclusive) struct GarbageTests {
     let folder: ScratchFolder
     let harness: Harness
     let context = Context()

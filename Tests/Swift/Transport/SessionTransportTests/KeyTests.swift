@@ -2,12 +2,13 @@ import Foundation
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import ZeroMQ
 
 /// A tcp address only serves peers with a key on the allow-list, in the role of that key.
-@Suite(.serialized) struct KeyTests {
+@Suite(.exclusive) struct KeyTests {
     let folder: ScratchFolder
     let harness: Harness
     let context = Context()

@@ -1,9 +1,10 @@
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 
-@Suite struct MailboxTests {
+@Suite(.exclusive) struct MailboxTests {
     @Test func elementsFromOtherThreadsWakeTheLoop() throws {
         let mailbox = try Mailbox<Int>(capacity: 1_000)
         var poller = try Poller()

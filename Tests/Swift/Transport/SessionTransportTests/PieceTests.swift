@@ -1,13 +1,14 @@
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import ZeroMQ
 
 /// Large attachments, over a channel whose messages must be small. libzmq ends the process if it has no
 /// memory for a message.
-@Suite struct PieceTests {
+@Suite(.exclusive) struct PieceTests {
     private let channel = LoopbackChannel()
     private let acceptor: Acceptor
     private let session: TransportHandle

@@ -2,6 +2,7 @@ import Foundation
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import ZeroMQ
@@ -9,7 +10,7 @@ import ZeroMQ
 func removeTree(_ path: String) { try? FileManager.default.removeItem(atPath: path) }
 
 /// The guarantees of a session when nothing fails.
-@Suite struct TalkTests {
+@Suite(.exclusive) struct TalkTests {
     @Test(arguments: Transport.allCases) func recordsGoBothWays(over transport: Transport) throws {
         let place = try Place(transport)
         let harness = try place.harness { $0.epoch = Epoch(3) }

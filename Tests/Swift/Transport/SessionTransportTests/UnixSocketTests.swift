@@ -2,12 +2,13 @@ import Foundation
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import ZeroMQ
 
 /// Invalid input on the Unix socket does no harm. Its sender is disconnected, and others are not affected.
-@Suite(.serialized) struct UnixSocketTests {
+@Suite(.exclusive) struct UnixSocketTests {
     let place: Place
     let harness: Harness
     let bystander: Peer
@@ -230,7 +231,7 @@ import ZeroMQ
 }
 
 /// The other implementation of the protocol, libzmq, at either end.
-@Suite struct InteroperationTests {
+@Suite(.exclusive) struct InteroperationTests {
     @Test func aDealerOfLibzmqTalksToTheScheduler() throws {
         let place = try Place(.unix)
         let harness = try place.harness()

@@ -2,12 +2,13 @@ import Posix
 import SessionTransport
 import Synchronization
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import ZeroMQ
 
 /// Two loops in separate threads, which sleep until their descriptor is ready or `wakeUp` has come.
-@Suite struct WakeUpTests {
+@Suite(.exclusive) struct WakeUpTests {
     private static let rounds: UInt64 = 3_000
 
     /// A lost wake-up costs the time until the next acknowledgement, which is longer than any scheduling
@@ -98,7 +99,7 @@ private final class Caller {
 }
 
 /// Addresses within a process.
-@Suite struct LocalAddressTests {
+@Suite(.exclusive) struct LocalAddressTests {
     private let address = Address.inproc(name: "scheduler")
 
     private func harness(_ context: Context) throws -> Harness {

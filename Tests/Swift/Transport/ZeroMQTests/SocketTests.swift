@@ -1,11 +1,12 @@
 import Posix
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 import ZeroMQ
 
 /// The behaviour of libzmq on which the layers above rely.
-@Suite struct SocketTests {
+@Suite(.exclusive) struct SocketTests {
     let context = Context()
 
     @Test func partsArriveTogetherAndInOrder() async throws {

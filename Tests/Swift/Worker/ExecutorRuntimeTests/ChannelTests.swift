@@ -3,10 +3,11 @@ import Posix
 import Synchronization
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 import Wire
 
-@Suite(.serialized) struct ChannelTests {
+@Suite(.exclusive) struct ChannelTests {
     @Test func attemptsComeInOrderWithTheirArguments() throws {
         let worker = try WorkerEnd.greeted()
         for sequence in 1...3 as ClosedRange<UInt64> { worker.assign(sequence, [UInt8(sequence), 9]) }
@@ -254,7 +255,7 @@ import Wire
     }
 }
 
-@Suite(.serialized) struct RefusalTests {
+@Suite(.exclusive) struct RefusalTests {
     @Test func anotherWireVersionIsNamed() throws {
         let worker = try WorkerEnd()
         worker.greet(wire: 9)

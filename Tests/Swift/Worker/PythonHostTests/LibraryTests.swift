@@ -1,11 +1,12 @@
 import ExecutorRuntime
 import Posix
 import PythonHost
+import TestTraits
 import Testing
 
 /// The errors of an executor that cannot load its Python. Everything that needs a running interpreter is
 /// tested in bridge/tests, with real executors.
-@Suite(.serialized) struct LibraryTests {
+@Suite(.exclusive) struct LibraryTests {
     @Test(arguments: [
         ("/nowhere/libpython3.11.so", "/nowhere/libpython3.11.so"),
         ("libm.so.6", "has no symbol Py_BytesMain"),

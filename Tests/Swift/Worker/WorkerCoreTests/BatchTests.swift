@@ -1,4 +1,5 @@
 import TaskModel
+import TestTraits
 import Testing
 import WorkerCore
 
@@ -103,7 +104,7 @@ private struct BatchWorld: ~Copyable {
     }
 }
 
-@Suite struct BatchTests {
+@Suite(.clockless) struct BatchTests {
     @Test(arguments: 1...40 as ClosedRange<UInt64>) func nothingIsLostLateOrInTheWay(seed: UInt64) {
         var world = BatchWorld(seed: seed)
         for step in 0..<5_000 {

@@ -1,9 +1,10 @@
 import TaskModel
+import TestTraits
 import Testing
 import WorkerCore
 
 /// The definitions that executors receive and forget.
-@Suite struct DefinitionTests {
+@Suite(.clockless) struct DefinitionTests {
     private static let session = SessionID(7)
     private static let executors = [ExecutorIndex(0), ExecutorIndex(1)]
 

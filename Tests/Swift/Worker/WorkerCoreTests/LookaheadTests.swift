@@ -1,8 +1,9 @@
 import TaskModel
+import TestTraits
 import Testing
 import WorkerCore
 
-@Suite struct LookaheadTests {
+@Suite(.clockless) struct LookaheadTests {
     /// No matter how short tasks are, a pipeline is bounded. Further attempts stay in the queue, so that
     /// other executors can run them.
     @Test func aPipelineIsBounded() {

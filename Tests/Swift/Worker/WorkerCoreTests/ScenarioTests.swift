@@ -1,7 +1,8 @@
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite struct ScenarioTests {
+@Suite(.clockless) struct ScenarioTests {
     @Test func thereAreScenarios() { #expect(Scenarios().names.count >= 15) }
 
     @Test(arguments: Scenarios().names) func scenario(_ name: String) throws {

@@ -1,11 +1,12 @@
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import WorkerServer
 
-@Suite(.serialized) struct AttemptTests {
+@Suite(.exclusive, .needs(.python)) struct AttemptTests {
     @Test func aWorkerJoinsAndRunsAnAttempt() async throws {
         let harness = try Harness(slots: 2)
         try await harness.joined()

@@ -1,12 +1,13 @@
 import Foundation
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import WorkerServer
 
 /// The gpus that a worker offers: their names, and what executors are told about them.
-@Suite(.serialized) struct DeviceTests {
+@Suite(.exclusive, .needs(.python)) struct DeviceTests {
     @Test func theNamesOfDevicesAreSentBeforeTheirAttempt() async throws {
         let harness = try Harness(slots: 1) { $0.devices = ["4", "GPU-a", "7"] }
         try await harness.joined()

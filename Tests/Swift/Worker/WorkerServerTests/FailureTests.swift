@@ -2,11 +2,12 @@ import Foundation
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import WorkerServer
 
-@Suite(.serialized) struct FailureTests {
+@Suite(.exclusive, .needs(.python)) struct FailureTests {
     private func pid(of harness: Harness, _ sequence: UInt64) async throws -> Int32 {
         harness.assign(sequence, "pid")
         return Int32(try await harness.outcome(of: sequence).text) ?? 0

@@ -1,11 +1,12 @@
 import Posix
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import WorkerServer
 
 /// If an initializer ends its executor, the attempts of its session end, and no others.
-@Suite(.serialized) struct InitializerTests {
+@Suite(.exclusive, .needs(.python)) struct InitializerTests {
     private static let other = SessionID(0xc2)
 
     private func expectFailure(_ harness: Harness, of sequences: ClosedRange<UInt64>, words: String)

@@ -2,11 +2,12 @@ import Foundation
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import WorkerServer
 
-@Suite(.serialized) struct LifeTests {
+@Suite(.exclusive, .needs(.python)) struct LifeTests {
     /// Running attempts end, and waiting ones are returned. Then the worker says goodbye and exits.
     @Test func aDrainedWorkerLeaves() async throws {
         let harness = try Harness(slots: 1)

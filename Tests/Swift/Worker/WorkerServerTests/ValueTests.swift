@@ -1,12 +1,13 @@
 import Posix
 import SessionTransport
 import TaskModel
+import TestTraits
 import Testing
 import Wire
 import WorkerServer
 
 /// Values that the worker holds, and references to them.
-@Suite(.serialized) struct ValueTests {
+@Suite(.exclusive, .needs(.python)) struct ValueTests {
     /// A dependency as the scheduler writes it.
     private enum Input {
         case bytes([UInt8])

@@ -3,10 +3,11 @@ import RedisStore
 import StateStore
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 
 /// The rows of the table in docs/reference/durability.md: what happens when Redis fails.
-@Suite(.enabled(if: Needs.redis)) struct RedisFaultTests {
+@Suite(.exclusive, .needs(.redis)) struct RedisFaultTests {
     @Test func aRestartWithFsyncLosesNothing() throws {
         let redis = try RedisServer(RedisServer.durable)
         let leader = try Follower.leader(redis)
@@ -204,7 +205,7 @@ import Testing
     }
 
     @Test func tlsAndPasswordsAreChecked() throws {
-        let files = repository + "/Tests/Swift/Operations/ControlServerTests/Certificates/server"
+        let files = Machine.repository + "/Tests/Swift/Operations/ControlServerTests/Certificates/server"
         let redis = try RedisServer(
             [
                 "--port", "0", "--tls-port", "PORT", "--tls-cert-file", files + ".crt", "--tls-key-file",

@@ -5,10 +5,11 @@ import StateStore
 import Synchronization
 import TaskModel
 import TestSupport
+import TestTraits
 import Testing
 
 /// Several stores with one state: who leads, who may write, and what standbys see.
-@Suite(.enabled(if: Needs.redis)) struct RedisLeaseTests {
+@Suite(.exclusive, .needs(.redis)) struct RedisLeaseTests {
     @Test func oneStandbyTakesOverFromADeadLeader() throws {
         let redis = try RedisServer()
         redis.lease = .seconds(1)

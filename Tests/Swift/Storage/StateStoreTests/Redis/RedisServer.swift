@@ -6,8 +6,7 @@ import StateStore
 import Synchronization
 import TaskModel
 import TestSupport
-
-let repository = URL(filePath: #filePath).appending(path: "../../../../../..").standardized.path
+import TestTraits
 
 /// A real Redis server with a folder of its own. Tests command it through a Unix socket.
 final class RedisServer: StoreFixture {
@@ -54,10 +53,7 @@ final class RedisServer: StoreFixture {
     /// False if the server has ended before it answered.
     @discardableResult func start() throws -> Bool {
         let arguments =
-            [
-                repository + "/.venv/bin/redis-server", "--port", "PORT", "--bind", "127.0.0.1", "--dir",
-                folder,
-            ]
+            [Machine.redisServer ?? "redis-server", "--port", "PORT", "--bind", "127.0.0.1", "--dir", folder]
             + ["--unixsocket", folder + "/s", "--logfile", "log", "--save", "", "--repl-diskless-sync", "no"]
         let child = try ChildProcess(
             (arguments + options).map { $0 == "PORT" ? "\(port)" : $0 }, environment: [],

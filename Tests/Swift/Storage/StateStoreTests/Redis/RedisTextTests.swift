@@ -1,9 +1,10 @@
 import RedisStore
 import TaskModel
+import TestTraits
 import Testing
 
 /// The two parsers: URLs and replies.
-@Suite struct RedisTextTests {
+@Suite(.exclusive) struct RedisTextTests {
     private func settings(_ url: String) throws(RedisSettingsError) -> RedisSettings {
         try RedisSettings(url: url, password: "sesame", lease: .seconds(2), holder: "test")
     }
