@@ -58,7 +58,7 @@ INTEGRATIONS = {
         "pandas==2.2.3",
     ),
     "celery": Integration("celery redis", f"{ENGINES} -k celery", "kombu==5.2.3"),
-    "ray": Integration("ray", f"{ENGINES} -m starts_ray"),
+    "ray": Integration("ray", f"{ENGINES} -m 'starts_ray and (long or not long)'"),
     "graph-viz": Integration(
         "numpy pyarrow networkx openpyxl defusedxml pillow cmap xstatic-leaflet fsspec",
         "python/tests/graph python/tests/viz Tests/Cluster/hosts/test_urls.py",
@@ -122,6 +122,8 @@ def passes(name: str, python: Path, more: list[str]) -> bool:
         return False
     # Old libraries use what newer ones have deprecated.
     pytest = ["-m", "pytest", "-q", "-p", "no:cacheprovider", "-W", "ignore::DeprecationWarning"]
+    # Unless the marker is named, the long tests are left out.
+    pytest += ["-m", "long or not long"]
     return subprocess.call([python, *pytest, *shlex.split(INTEGRATIONS[name].tests), *more], cwd=ROOT) == 0
 
 

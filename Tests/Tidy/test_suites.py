@@ -84,3 +84,39 @@ def test_a_quick_test_cannot_require_what_only_the_full_setup_installs(checkout)
 def test_an_entry_without_a_file_is_refused(checkout):
     (checkout / "Tests/test_listed.py").unlink()
     assert "Tests/test_l*.py, which matches no test file" in run(checkout, "--suite=quick", status=4)
+
+
+@pytest.fixture
+def quick_checkout(checkout):
+    """After `make test`, which makes only the quick build and installs only some packages."""
+    (checkout / ".build/quick/debug").mkdir(parents=True)
+    (checkout / ".build/quick/debug/isthmus-local").touch()
+    (checkout / "Tests/test_uninstalled.py").write_text("import not_installed\n")
+    return checkout
+
+
+def test_a_plain_run_on_the_quick_build_is_the_quick_suite(quick_checkout):
+    assert collected(quick_checkout) == collected(quick_checkout, "--suite=quick")
+    assert "run `make test-full`" in run(quick_checkout, "-k", "plain")
+
+
+def test_the_quick_build_runs_what_is_named(quick_checkout):
+    assert collected(quick_checkout, "Tests/test_other.py") == ["other"]
+    assert collected(quick_checkout, "Tests/test_listed.py") == ["plain", "redis", "size[1]", "unmarked"]
+    assert collected(quick_checkout, "Tests/test_listed.py::test_size") == ["size[1]", "size[2]"]
+    assert collected(quick_checkout, "-m", "full") == ["size[2]"]
+
+
+@pytest.mark.parametrize("options", [(), ("-p", "xdist", "-n", "1")], ids=["alone", "xdist"])
+def test_a_plain_run_says_that_it_leaves_out_the_long_tests(checkout, options):
+    output = run(checkout, *options)
+    assert "add `-m long`" in output
+    assert "not in Tests/quick.txt" not in output
+
+
+def test_long_tests_run_only_if_they_are_asked_for(checkout):
+    others = ["conda", "other", "plain", "redis", "size[1]", "size[2]", "unmarked"]
+    assert collected(checkout) == collected(checkout, "Tests") == others
+    assert "long" not in collected(checkout, "Tests/test_listed.py", "-m", "not full")
+    for options in (["-m", "long"], ["-k", "test_long"], ["Tests/test_listed.py::test_long"]):
+        assert collected(checkout, *options) == ["long"]

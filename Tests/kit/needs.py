@@ -23,6 +23,7 @@ PYTHON_VERSIONS = ("3.10", "3.11", "3.12", "3.13", "3.14")
 
 #: Only the reason of a skip gets from a runner of pytest-xdist to the process that prints the list.
 _REASON = "this machine lacks "
+_NOT_COLLECTED = pytest.StashKey[set[str]]()
 _RETRY = "run `dev/setup.sh --retry`"
 
 
@@ -132,6 +133,21 @@ def require(*names: str) -> None:
     pytest.skip(reason)
 
 
+def leave_out(config: pytest.Config, line: str) -> None:
+    """Add a line to the list, for tests that are not even skipped."""
+    lines = config.stash.setdefault(_NOT_COLLECTED, set())
+    lines.add(line)
+    if hasattr(config, "workeroutput"):
+        config.workeroutput["left_out"] = sorted(lines)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node) -> None:
+    """Under pytest-xdist, only the runners collect tests."""
+    for line in getattr(node, "workeroutput", {}).get("left_out", ()):
+        leave_out(node.config, line)
+
+
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", f"needs(*names): left out without these, of: {', '.join(NEEDS)}")
     # Debian has nft and tc there, and gives only root these folders.
@@ -153,12 +169,13 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter):
     for report in terminalreporter.stats.get("skipped", []):
         if names := report.longrepr[2].partition(_REASON)[2].partition(":")[0]:
             counts.update(names.split(", "))
-    if not counts:
-        return
     text = "".join(
         f"{name} ({count} {'test' if count == 1 else 'tests'}): {NEEDS[name].remedy}\n"
         for name, count in sorted(counts.items())
     )
+    text += "".join(f"{line}\n" for line in sorted(terminalreporter.config.stash.get(_NOT_COLLECTED, ())))
+    if not text:
+        return
     terminalreporter.section("left out, and how to get it", yellow=True)
     terminalreporter.write(text)
     if path := os.environ.get("ISTHMUS_LEFT_OUT"):

@@ -3,21 +3,29 @@
 `--suite quick` has the tests of the files in Tests/quick.txt, except those that are marked `full`, `long` or
 `timing`, or need more than `dev/setup.sh --quick-tests` installs. `--suite full` has all others. What is
 built or installed plays no part, because that may change between the two runs.
+
+A run without `--suite` leaves out the `long` tests. On the quick build it keeps to the quick suite, and to
+the files that the command line names. Naming a test, or its marker with `-m`, brings it back.
 """
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
 
 from kit import needs
+from kit.cluster import BUILD
 
 LIST = "Tests/quick.txt"
 #: Those of `needs.NEEDS` that `dev/setup.sh --quick-tests` installs.
 QUICK_NEEDS = {"redis"}
 
 _FILES = pytest.StashKey[set[Path]]()
+#: The lines for the list at the end of a run without `--suite`.
+_BEYOND_QUICK = f"what is not in {LIST}, or needs more than the quick build: run `make test-full`"
+_LONG = "tests with the marker `long`: add `-m long`, or run `make test-full LONG=1`"
 
 
 def listed_files(root: Path) -> set[Path]:
@@ -34,11 +42,39 @@ def listed_files(root: Path) -> set[Path]:
 
 def is_quick(item: pytest.Item) -> bool:
     """Whether the test belongs to the quick suite."""
-    return item.path in item.config.stash[_FILES] and not any(
-        marker.name in {"full", "long", "timing"}
-        or (marker.name == "needs" and set(marker.args) - QUICK_NEEDS)
+    return item.path in item.config.stash[_FILES] and not _markers_beyond_quick(item)
+
+
+def _markers_beyond_quick(item: pytest.Item) -> set[str]:
+    return {
+        marker.name
         for marker in item.iter_markers()
-    )
+        if marker.name in {"full", "long", "timing"}
+        or (marker.name == "needs" and set(marker.args) - QUICK_NEEDS)
+    }
+
+
+def _arguments(config: pytest.Config) -> list[tuple[Path, str]]:
+    """The paths of the command line, each with what follows its `::`."""
+    parts = (argument.partition("::") for argument in config.args)
+    return [((config.invocation_params.dir / path).resolve(), test) for path, _, test in parts]
+
+
+def _reason_to_leave_out(item: pytest.Item) -> str | None:
+    """For a run without `--suite`."""
+    config = item.config
+    markers = _markers_beyond_quick(item) - set(re.findall(r"\w+", config.option.markexpr))
+    if BUILD != "quick":
+        markers &= {"long"}
+    if not markers:
+        return None
+    name = item.name.partition("[")[0]
+    if name in re.findall(r"\w+", config.option.keyword) or any(
+        path == item.path.resolve() and test.partition("[")[0].rpartition("::")[2] == name
+        for path, test in _arguments(config)
+    ):
+        return None
+    return _LONG if "long" in markers and BUILD != "quick" else _BEYOND_QUICK
 
 
 class Unlisted(pytest.File):
@@ -64,9 +100,14 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_pycollect_makemodule(module_path: Path, parent: pytest.Collector) -> Unlisted | None:
     """Unlike `pytest_ignore_collect`, this is also called for a file that the command line names."""
-    if parent.config.option.suite == "quick" and module_path not in parent.config.stash[_FILES]:
-        return Unlisted.from_parent(parent, path=module_path)
-    return None
+    config = parent.config
+    if config.option.suite == "full" or module_path in config.stash[_FILES]:
+        return None
+    if not config.option.suite:
+        if BUILD != "quick" or module_path.resolve() in dict(_arguments(config)):
+            return None
+        needs.leave_out(config, _BEYOND_QUICK)
+    return Unlisted.from_parent(parent, path=module_path)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -74,3 +115,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         wanted = config.option.suite == "quick"
         config.hook.pytest_deselected(items=[item for item in items if is_quick(item) != wanted])
         items[:] = [item for item in items if is_quick(item) == wanted]
+        return
+    reasons = {item: reason for item in items if (reason := _reason_to_leave_out(item))}
+    for reason in set(reasons.values()):
+        needs.leave_out(config, reason)
+    config.hook.pytest_deselected(items=list(reasons))
+    items[:] = [item for item in items if item not in reasons]
