@@ -20,7 +20,6 @@ import contextlib
 import inspect
 import json
 import os
-import shlex
 import shutil
 import signal
 import subprocess
@@ -34,7 +33,8 @@ import pytest
 from benchmarks.soak.hosts import network
 
 import isthmus
-from kit.cluster import BINARY, DEADLINE_SECONDS, IMPORT_PATH, ROOT, children_of, eventually
+from kit.cluster import BINARY, DEADLINE_SECONDS, IMPORT_PATH, children_of, eventually
+from kit.mounts import cover
 from kit.needs import require
 
 NAMES = ("head", "standby", "store", "laptop", "w1", "w2", "w3")
@@ -131,16 +131,15 @@ class Machine:
             "/etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files\n",
             "/proc/sys/kernel/random/boot_id": f"{uuid.uuid4()}\n",
         }
-        lines = [f"hostname {self.name}"] + [f"mount -nt tmpfs none {at}" for at in ("/dev/shm", "/var/tmp")]
+        lines = [f"hostname {self.name}"]
         for path, text in files.items():
             (self.disk / f".{Path(path).name}").write_text(text)
             lines.append(f"mount -n --bind .{Path(path).name} {path}")
-        for software in sorted({ROOT, Path(sys.base_prefix)}):
-            if software.is_relative_to("/tmp"):
-                below = shlex.quote(str(software.relative_to("/tmp")))
-                lines.append(f"mkdir -p {below}; mount -n --rbind /tmp/{below} {below}")
+        # The disk comes first, because it may lie in one of the others.
+        lines.append(cover("/tmp", "--rbind", self.disk))
+        lines += [cover(at, "-t", "tmpfs", "none") for at in ("/dev/shm", "/var/tmp")]
         # The shell reaps orphans while it waits. When it ends, the kernel ends all others on the machine.
-        return "\n".join([*lines, "mount -n --rbind . /tmp", "echo", "cat", "true"])
+        return "\n".join([*lines, "echo", "cat", "true"])
 
     def power_off(self):
         self._keeper.stdin.close()
