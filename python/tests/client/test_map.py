@@ -8,9 +8,12 @@ import itertools
 import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import CancelledError
+from dataclasses import dataclass
+from datetime import date
+from decimal import Decimal
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import client_tasks as tasks
 import numpy as np
@@ -19,6 +22,8 @@ from client_support import StandIns, eventually
 
 from isthmus import Client, LimitExceeded
 from isthmus._base.limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_CHUNKS_MAX, LOOKAHEAD_ELEMENTS_MAX
+from isthmus._map.copies import separated
+from isthmus._map.pace import Pace
 
 WAIT = 30.0
 INPUTS: list[Callable[[int], Iterable[int]]] = [range, lambda count: (n for n in range(count))]
@@ -249,6 +254,85 @@ def test_a_call_does_not_see_what_another_one_writes_to_a_large_value(cluster: C
     small = [np.zeros(1) for _ in range(2_000)]
     elements = [*small, *[cluster.put(large)] * 300, *small, *[large] * 20]
     assert list(cluster.map(increment, elements)) == [1] * len(elements)
+
+
+def shared_arguments() -> dict[str, tuple[Callable[[int], Any], Callable[[Any], list[int]]]]:
+    """For each kind, how to make the n-th argument, and how to find the list that all of them contain."""
+    items: list[int] = []
+
+    class Pair(NamedTuple):
+        name: str
+        items: list[int]
+
+    @dataclass(frozen=True)
+    class Local:
+        items: list[int]
+
+    def closure() -> list[int]:
+        return items
+
+    boxed = np.empty(1, object)
+    boxed[0] = items
+    return {
+        "itself": (lambda _: items, lambda x: x),
+        "in distinct dicts": (lambda n: {"n": n, "items": items}, lambda x: x["items"]),
+        "in nested tuples": (lambda n: (n, ("a", (items,))), lambda x: x[1][1][0]),
+        "in a named tuple": (lambda _: Pair("a", items), lambda x: x.items),
+        "in a class that is sent by value": (lambda _: Local(items), lambda x: x.items),
+        "in a closure": (lambda _: closure, lambda x: x()),
+        "in an array": (lambda _: boxed, lambda x: x[0]),
+        "among numbers": (lambda n: items if n % 2 else n, lambda x: x if isinstance(x, list) else []),
+    }
+
+
+@pytest.fixture
+def long_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Chunks have several calls from the start, however slow the machine is."""
+    monkeypatch.setattr(Pace, "next_length", lambda pace: pace.fixed or 20)
+
+
+@pytest.mark.usefixtures("long_chunks")
+@pytest.mark.parametrize("kind", shared_arguments())
+def test_each_call_changes_its_own_copy(cluster: Client, kind: str) -> None:
+    make, find = shared_arguments()[kind]
+
+    def append(number: int, argument: Any) -> list[int]:
+        find(argument).append(number)
+        return list(find(argument)) or [number]
+
+    assert list(cluster.map(append, range(40), map(make, range(40)))) == [[n] for n in range(40)]
+
+
+@pytest.mark.usefixtures("long_chunks")
+def test_arguments_are_shared_as_in_a_process_pool(cluster: Client) -> None:
+    def append(first: list[int], number: int, second: list[int]) -> tuple[int, ...]:
+        first.append(number)
+        return tuple(second)
+
+    same: list[list[int]] = [[]] * 4
+    assert list(cluster.map(append, same, range(4), same)) == [(0,), (1,), (2,), (3,)]
+    assert list(cluster.map(append, same, range(4), same, chunksize=2)) == [(0,), (0, 1), (2,), (2, 3)]
+
+
+@pytest.mark.usefixtures("long_chunks")
+@pytest.mark.parametrize("length", [1, 10_000, 100_000], ids=["inline", "out of band", "split"])
+def test_each_call_writes_to_its_own_array(cluster: Client, length: int) -> None:
+    class Step:
+        size = 1
+
+    def increment(array: Any, step: Step, later: list[int]) -> int:
+        array[0] += step.size + later[0]
+        return int(array[0])
+
+    later = [[0]] * 20 + [[cluster.submit(abs, -1)]] * 4
+    assert list(cluster.map(increment, [np.zeros(length)] * 24, [Step()] * 24, later)) == [1] * 20 + [2] * 4
+
+
+def test_immutable_arguments_are_pickled_together() -> None:
+    large = tuple(range(20_000))
+    values = [1, "a", None, (1, (b"", 2.5)), Decimal(1).as_tuple(), Path("a"), np.int64(1), *[large] * 10]
+    columns = (values, [date.min] * len(values))
+    assert separated(columns) is columns
 
 
 def test_calls_that_fit_into_a_store_do_not_fail_as_a_chunk(monkeypatch: pytest.MonkeyPatch) -> None:

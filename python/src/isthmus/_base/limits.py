@@ -186,6 +186,10 @@ CHUNK_BYTES_MAX: Final = 1 << 20
 #: A chunk with a larger pickle is halved before it is sent, so that it fits into a small store. Smaller ones
 #: are not, because each half would repeat an element that the chunk contains many times.
 CHUNK_PICKLE_BYTES_MAX: Final = 8 << 20
+#: If the tuples of a chunk have more items, it pays to search each distinct tuple only once for mutable ones.
+CHUNK_ITEMS_SEARCHED_MAX: Final = 100_000
+#: A chunk with more results, which are small since it has so many, is freed as a whole. That is faster.
+CHUNK_RESULTS_FREED_SINGLY_MAX: Final = 1_000
 #: Elements that `map` has read from its iterables but not yet returned.
 LOOKAHEAD_ELEMENTS_MAX: Final = 200_000
 LOOKAHEAD_BYTES_MAX: Final = 64 << 20

@@ -163,7 +163,8 @@ class View(Calls):
             Results are returned in order. The iterables may be endless: they are read a limited way ahead of
             the results that were taken, partly during this call and partly while results are taken. Elements
             are sent in chunks. The size of the chunks depends on the run time of the elements, or is
-            `chunksize`. If a result is not available `timeout` seconds after the call of `map`, the iterator
+            `chunksize`. Each call gets its own copy of its arguments; with `chunksize`, each chunk does.
+            If a result is not available `timeout` seconds after the call of `map`, the iterator
             raises `TimeoutError`; to limit each call, use the option `timeout`. If `buffersize` is given, at
             most this many elements are read ahead. `progress` shows a progress bar for the results taken
             (`pip install 'isthmus[progress]'`); a string is used as its title.

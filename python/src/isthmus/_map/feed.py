@@ -413,6 +413,10 @@ def _elements(holder: _IteratorGuard) -> Iterator[Any]:
     feed = holder.feed
     try:
         for values in feed:
+            if len(values) > limits.CHUNK_RESULTS_FREED_SINGLY_MAX and not feed._pace.fixed:
+                yield from values
+                values.clear()
+                continue
             # Remove each value before it is returned, so that no reference to a value dropped by the user
             # remains.
             values.reverse()

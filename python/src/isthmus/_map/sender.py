@@ -1,8 +1,8 @@
 """Turns the elements of a `map` into tasks.
 
-The calls of a chunk are unpickled together, so they share an argument that occurs in several of them. They
-also wait for each other's futures, whose values must fit into one store together. Therefore calls with
-futures or large arguments are sent one by one, unless the user has chosen the size of the chunks.
+Unless the user has chosen the size of the chunks, they must not change any result. So each call gets its own
+copy of its arguments. Calls with futures or large arguments are sent one by one, because the calls of a chunk
+wait for each other's futures, whose values they share, and which must fit into one store together.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from .._ties.values import has_handle, submit_tied
 from ..errors import LimitExceeded, NotSerializable
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions
+from .copies import ChunkTooLarge, separated
 from .pace import Chunk, Columns, Pace
 
 
@@ -97,11 +98,18 @@ class Sender:
         if isinstance(function, SwiftFunction):
             return submitter.submit_swift(function, args, {}, self._options, late=True, chunked=self._chunked)
         call: tuple[Any, Any, Any] = self._called, (args,) if self._chunked else args, {}
+        may_split = not pace.fixed and len(columns[0]) > 1
+        copies = separated(args) if may_split else args
         try:
-            data, views, futures = pack(self._engine, call[1:], memoryview)
+            data, views, futures = pack(
+                self._engine, call[1:] if copies is args else ((copies,), {}), memoryview
+            )
+        except ChunkTooLarge:
+            pace.is_single = True
+            return None
         except HandleError:
             pace.is_single = True
-            if not pace.fixed and len(columns[0]) > 1:
+            if may_split:
                 return None
             return submit_tied(submitter, call, self._options, late=True)
         except LimitExceeded:
@@ -111,8 +119,8 @@ class Sender:
             return submitter.failed(wrapped(error, f"{error} [among the elements of map]"), late=True)
         is_large = len(data) > limits.CHUNK_PICKLE_BYTES_MAX
         is_large = is_large or any(len(view) > limits.VALUE_BYTES_UNASKED_MAX for view in views)
-        pace.is_single = is_large or bool(futures)
-        if pace.is_single and not pace.fixed and len(columns[0]) > 1:
+        pace.is_single = is_large or bool(futures) or (self._has_handle and copies is not args)
+        if pace.is_single and may_split:
             return None
         if self._has_handle:
             return submit_tied(submitter, call, self._options, late=True)
