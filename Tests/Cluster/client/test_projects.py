@@ -315,6 +315,56 @@ def test_requirements_files(machines, url, indexes, monkeypatch):
             machines.install(*packages, within=None)
 
 
+@pytest.mark.parametrize(
+    ("line", "origin"),
+    [
+        ("--extra-index-url {url}/private --trusted-host 127.0.0.1", "2.0 private"),
+        ("--only-binary :all: --prefer-binary \\\n  --index={url}/private", "2.0 private"),
+        ("--no-index --find-links {wheels}", "4 folder"),
+        ("--pre -f '{wheels}' --no-index", "4 folder"),
+    ],
+)
+def test_each_option_of_a_line_holds(machines, url, tmp_path, line, origin):
+    (wheels := tmp_path / "my - wheels").mkdir()
+    wheel(wheels, "tax", "4", origin="folder")
+    line = line.format(url=url, wheels=wheels)
+    machines.write({"requirements.txt": f"{line}\n\ntax\n"})
+    assert machines.install(within="requirements.txt") == {"tax": origin}
+
+
+def test_several_options_can_be_added_to_a_project(machines, url):
+    machines.write({"pyproject.toml": project("shop", "tax")})
+    assert machines.install(f"--trusted-host 127.0.0.1 -i {url}/private") == {"tax": "2.0 private"}
+    assert "not used: --trusted-host 127.0.0.1" in machines.notes
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "--extra-index-url http://127.0.0.1:1/a http://127.0.0.1:1/b",
+        "--extra-index-url http://127.0.0.1:1/a -r more.txt",
+        "-r more.txt --no-index",
+        "tax==1 -i http://127.0.0.1:1/a",
+        "--no-index tax",
+        "--no-index --user",
+        "--pre --find-links",
+        "-f 'wheels",
+    ],
+)
+def test_a_line_of_which_pip_would_ignore_a_part_is_refused(machines, line):
+    machines.write({"requirements.txt": line})
+    with pytest.raises(ValueError, match=re.escape(repr(line))):
+        request([], machines.client / "requirements.txt")
+    # Other clients leave this to the worker.
+    with pytest.raises(PackagesError, match=re.escape(repr(line))):
+        machines.provide(json.dumps({"version": 2, "packages": [], "lines": [line]}))
+
+
+def test_a_refused_line_is_shown_without_its_password():
+    with pytest.raises(ValueError, match=r"'-i http://\*\*\*@127.0.0.1:1 tax'"):
+        request(["-i http://me:secret@127.0.0.1:1 tax"], None)
+
+
 @pytest.mark.parametrize("name", ["packages-1-locked.json", "packages-2.json"])
 def test_stored_requests_are_installed(machines, url, name):
     found = machines.provide((STORED / name).read_text().replace("http://127.0.0.1:1", url))

@@ -19,7 +19,6 @@ __all__ = [
     "is_searched",
     "location_in",
     "logical_lines",
-    "option_in",
     "path_of",
     "stamp",
 ]
@@ -29,23 +28,12 @@ ARCHIVES: Final = (".whl", ".tar.gz", ".tgz", ".tar.bz2", ".tar.xz", ".zip")
 _LOCATION: Final = re.compile(
     r"\s*(?:[\w.-]+\s*(?:\[[^\]]*\])?\s*@\s*)?(.*?)(?:\[[\w\s,.-]*\])?\s*(?:[#;].*|\s--.*)?"
 )
-_OPTION: Final = re.compile(r"(--[a-z-]+|-[a-zA-Z])[\s=]*(.*)")
-_SHORT: Final = {
-    "-r": "--requirement", "-c": "--constraint", "-e": "--editable", "-f": "--find-links",
-    "-i": "--index-url",
-}  # fmt: skip
 
 
 def logical_lines(text: str) -> list[str]:
     """Those of a requirements file: without comments and blank ones, and joined at backslashes."""
     lines = (re.sub(r"(^|\s)#.*", "", one).strip() for one in text.removeprefix("\ufeff").splitlines())
     return [one.strip() for one in ("\n".join(lines) + "\n").replace("\\\n", " ").split("\n") if one.strip()]
-
-
-def option_in(line: str) -> tuple[str, str]:
-    """Its long name and its value. A requirement is the value of an empty name."""
-    found = _OPTION.fullmatch(line)
-    return (_SHORT.get(found[1], found[1]), found[2].strip("\"'")) if found else ("", line)
 
 
 def location_in(requirement: str) -> str:

@@ -8,6 +8,7 @@ import sys
 from typing import Final
 
 from isthmus_bridge.packages import local, locks, tables, unknown_versions
+from isthmus_bridge.packages.lines import WITHOUT_EFFECT
 from isthmus_bridge.packages.plans import REQUIREMENT, PackagesError, name_of
 from isthmus_bridge.packages.requirements import Requirements
 from isthmus_bridge.packages.running import Uv
@@ -203,6 +204,9 @@ class Project:
                         )
 
     def _add(self, requirement: str) -> None:
+        if requirement.partition(" ")[0] in WITHOUT_EFFECT:
+            self._uv.note(f"not used: {requirement} (uv ignores it among requirements)")
+            return
         location = local.location_in(requirement)
         if location.endswith(".whl") and requirement.startswith(location):
             requirement = f"{os.path.basename(location).partition('-')[0]} @ {requirement}"

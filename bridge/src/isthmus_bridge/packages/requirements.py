@@ -6,6 +6,7 @@ import os
 import re
 
 from isthmus_bridge.packages import local
+from isthmus_bridge.packages.lines import FILES, INDEXES, REQUIREMENTS, options_in
 from isthmus_bridge.packages.plans import PackagesError
 from isthmus_bridge.packages.tables import Table
 from isthmus_bridge.packages.tree import Tree
@@ -27,20 +28,23 @@ class Requirements:
         self._add(tree.plan.lines, self._cwd, are_constraints=False)
 
     def _add(self, lines: list[str], folder: str, *, are_constraints: bool) -> None:
-        for line in lines:
-            option, value = local.option_in(line)
-            if option in {"--requirement", "--constraint"}:
+        def exists(location: str) -> bool:
+            paths = filter(None, (local.path_of(location, above) for above in (folder, self._cwd)))
+            return any(self._tree.has(path) or os.path.exists(path) for path in paths)
+
+        for option, value in (one for line in lines for one in options_in(line, exists)):
+            if option in FILES:
                 self._add_file(value, folder, are_constraints or option == "--constraint")
-            elif option in {"--index-url", "--extra-index-url", "--find-links"}:
+            elif option in INDEXES:
                 self._add_index(option[2:], re.sub(r"\$\{([A-Z0-9_]+)\}", _variable, value), folder)
             elif option == "--no-index":
                 self.settings["no-index"] = True
             elif option == "--group":
                 self.groups.append(value)
-            elif option in {"", "--editable"}:
+            elif option in REQUIREMENTS:
                 (self.constraints if are_constraints else self.lines).append(self._requirement(value))
             else:
-                self.lines.append(line)
+                self.lines.append(f"{option} {value}".strip())
 
     def _add_file(self, location: str, folder: str, are_constraints: bool) -> None:
         path = local.path_of(location, folder)

@@ -48,6 +48,10 @@ class Tree:
         """The reverse of `copy_of`."""
         return copy.removeprefix(str(self.top)) or "/"
 
+    def has(self, path: str) -> bool:
+        """Whether the client has sent or described something at this path."""
+        return path in self.texts or path in self.stamps or path in self._archives
+
     def write_archives(self) -> None:
         """Those that were sent."""
         for path, text in self._archives.items():

@@ -18,12 +18,6 @@ from .project_files import ProjectFiles, unsent_indexes
 _REQUIREMENT: Final = re.compile(r" *[A-Za-z0-9][A-Za-z0-9._-]* *([\[(<>=!~;@].*)?")
 #: Workers refuse it by name, wherever a requirements file may stand.
 _PYLOCK: Final = re.compile(r"(^|/)pylock\.([^/]+\.)?toml$")
-#: Those of a requirements file, and two of uv.
-_OPTIONS: Final = frozenset({
-    "--constraint", "--editable", "--extra-index-url", "--find-links", "--group", "--index-url",
-    "--no-binary", "--no-index", "--only-binary", "--pre", "--prefer-binary", "--refresh",
-    "--require-hashes", "--requirement", "--trusted-host",
-})  # fmt: skip
 
 
 def request(
@@ -45,7 +39,7 @@ def request(
             lines.insert(0, f"-r {path}")
         else:
             files.add_own_project(path)
-    files.add_lines(lines)
+    files.add_lines([one for one in lines if one != "--refresh"])
     plain = {one for one in lines if _is_plain(one)}
     asked: dict[str, Any] = files.fields(shipped)
     asked["lines"] = [one for one in lines if one not in plain and one != "--refresh"]
@@ -76,11 +70,11 @@ def _lines(items: list[str]) -> list[str]:
             raise _no_requirement(item)
     lines = []
     for line in local.logical_lines("\n".join(one.rstrip("\r\n").replace("\t", " ") for one in items)):
-        option, path = local.option_in(line)[0], os.path.expanduser(line)
+        is_option, path = line.startswith("-"), os.path.expanduser(line)
         is_list = line.endswith(".txt") or (line.endswith((".in", ".lock")) and os.path.isfile(path))
-        if not option and (is_list or _PYLOCK.search(line)) and "://" not in line:
+        if not is_option and (is_list or _PYLOCK.search(line)) and "://" not in line:
             lines.append(f"-r {path}")
-        elif option in _OPTIONS or _REQUIREMENT.fullmatch(line) or re.match(r"[a-z+]+://", line):
+        elif is_option or _REQUIREMENT.fullmatch(line) or re.match(r"[a-z+]+://", line):
             lines.append(line)
         elif line.endswith(local.ARCHIVES) and os.path.isfile(path):
             lines.append(path)

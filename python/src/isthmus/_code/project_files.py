@@ -16,6 +16,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from isthmus_bridge.packages import local
+from isthmus_bridge.packages.lines import FILES, INDEXES, REQUIREMENTS, options_in
+from isthmus_bridge.packages.plans import PackagesError
 
 from ..errors import LimitExceeded
 from .limits import PROJECT_BYTES_MAX, PROJECT_FILE_BYTES_MAX
@@ -89,14 +91,22 @@ class ProjectFiles:
 
     def add_lines(self, lines: list[str], folder: str = "") -> None:
         """Those of a requirements file in this folder, or else of `packages`."""
-        for option, value in map(local.option_in, lines):
-            if option in {"--requirement", "--constraint"}:
+
+        def exists(location: str) -> bool:
+            return any(os.path.exists(local.path_of(location, above) or "") for above in (folder, ""))
+
+        try:
+            options = [one for line in lines for one in options_in(line, exists)]
+        except PackagesError as error:
+            raise ValueError(f"packages: {error}") from None
+        for option, value in options:
+            if option in FILES:
                 if (path := self._path(value, folder)) and path not in self._texts:
                     self._add_requirements(Path(path))
-            elif option[2:] in _INDEXES:
+            elif option in INDEXES:
                 beside = self._path(value, folder)
                 self._add_stamp(beside if beside and os.path.exists(beside) else self._path(value), True)
-            elif option in {"", "--editable"}:
+            elif option in REQUIREMENTS:
                 self._add_package(self._path(local.location_in(value)))
 
     def _path(self, location: str, folder: str = "") -> str | None:
