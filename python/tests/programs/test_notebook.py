@@ -240,3 +240,22 @@ def test_a_breakpoint_in_a_task_prompts_in_the_running_cell(notebook: Notebook) 
         assert "value 3" in run("print('value', await client.submit(f, 2))", "c")
     finally:
         front.stop_channels()
+
+
+def test_autoreload_of_a_function_body_is_named_until_the_restart(notebook: Notebook, tmp_path: Path) -> None:
+    file = tmp_path / "reloaded_shop.py"
+    file.write_text("def price():\n    return 1\n")
+    os.utime(file, (0, 0))
+    notebook.run(f"%load_ext autoreload\n%autoreload 2\nimport sys\nsys.path.append({str(tmp_path)!r})")
+    try:
+        notebook.run("import reloaded_shop as shop\nclient.shutdown()")
+        notebook.run("client = isthmus.Client(slots=1, py_modules=[shop])")
+        both = "shop.price(), client.submit(shop.price).result()"
+        assert notebook.run(both) == "(1, 1)"
+        file.write_text("def price():\n    return 2\n")
+        output = notebook.run(both)
+        assert "StaleCodeWarning: reloaded_shop was edited" in output
+        assert "(2, 1)" in output
+        assert notebook.run(f"client.restart_executors()\n{both}") == "(2, 2)"
+    finally:
+        notebook.run("%autoreload 0\nsys.path.pop()")

@@ -1,11 +1,13 @@
 """Warns if tasks are submitted after a module was reloaded that executors still have in an older version.
 
-`submit` does nothing for this. An entry of `sys.meta_path` learns of each reload, and puts a reminder in the
-place of the watch that is asked once per frame. So nothing is said if the user restarts the executors first.
+`submit` does nothing for this. An entry of `sys.meta_path`, or IPython's `%autoreload`, reports each reload.
+That puts a reminder in the place of the watch that is asked once per frame. So nothing is said if the user
+restarts the executors first.
 """
 
 from __future__ import annotations
 
+import functools
 import os
 import sys
 import time
@@ -13,6 +15,8 @@ import warnings
 import weakref
 from types import FrameType, ModuleType
 from typing import Any, Final
+
+from isthmus_bridge.runtime.after_import import after_import
 
 from .._base.folder import FolderWatch
 from .._engine.engine import Engine
@@ -38,6 +42,7 @@ class StaleWatch(FolderWatch):
         _watches.add(self)
         if _Reloads not in sys.meta_path:
             sys.meta_path.insert(0, _Reloads)
+            after_import("IPython.extensions.autoreload", _follow_autoreload)
 
     def restarted(self) -> None:
         """From now on, executors import the files as they are now."""
@@ -107,10 +112,32 @@ class _Reloads:
     @staticmethod
     def find_spec(name: str, _path: object = None, target: ModuleType | None = None) -> None:
         """Tell the clients of a reload."""
-        path = None if target is None else getattr(target, "__file__", None)
-        if isinstance(path, str):
-            for watch in list(_watches):
-                watch.reloading(name, os.path.abspath(path))
+        _tell(name, target)
+
+
+def _tell(name: str, module: ModuleType | None) -> None:
+    path = getattr(module, "__file__", None)
+    if isinstance(path, str):
+        for watch in list(_watches):
+            watch.reloading(name, os.path.abspath(path))
+
+
+def _follow_autoreload(extension: Any) -> None:
+    """If only functions were edited, it replaces their code without `importlib.reload`."""
+    usual = extension.ModuleReloader.check
+
+    @functools.wraps(usual)
+    def check(reloader: Any, *args: Any, **kwargs: Any) -> Any:
+        # It notes the new time of each file that it reloads, in whichever way.
+        before = dict(getattr(reloader, "modules_mtimes", {}))
+        try:
+            return usual(reloader, *args, **kwargs)
+        finally:
+            for name, modified in before.items():
+                if reloader.modules_mtimes.get(name) != modified:
+                    _tell(name, sys.modules.get(name))
+
+    extension.ModuleReloader.check = check
 
 
 def _level_of_user() -> int:
