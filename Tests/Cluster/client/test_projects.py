@@ -21,6 +21,7 @@ from kit.wheels import wheel
 from isthmus._code import project_files
 from isthmus._code.packages import request
 from isthmus._code.project_version import dynamic_version
+from isthmus_bridge.packages import tables
 from isthmus_bridge.packages.plans import PackagesError
 
 LAYOUTS = int(os.environ.get("LAYOUTS", "20"))
@@ -98,6 +99,44 @@ def test_no_index_of_a_worker_hides_a_private_one(machines, url, indexes, is_def
         {"UV_INDEX": f"own={url}/private"},
     ):
         assert machines.install(**public, **access) == {"tax": "2.0 private"}
+
+
+def test_a_project_in_toml_1_1_is_what_uv_sync_installs(machines, url):
+    text = f"""
+        project = {{
+            name = "shop", version = "1",  # a comment, with }}
+            dependencies = ["t\\x61x",],
+        }}
+        [tool.uv]
+        index = [{{
+            url = "{url}/private",
+        }}]
+        [tool.other]
+        at = 07:32
+    """
+    machines.write({"pyproject.toml": text})
+    assert machines.install() == {"tax": "2.0 private"}
+    machines.uv("sync")
+    assert installed(machines.folder / "synced") == {"tax": "2.0 private"}
+
+
+@pytest.mark.parametrize(
+    ("newer", "older"),
+    [
+        (r'"\e\xE9 \\x41 12:30 ,}"', r'"\u001b\u00e9 \\x41 12:30 ,}"'),
+        ("'''\\e #\n,}'''", "'''\\e #\n,}'''"),
+        ("[07:32, 1979-05-27T07:32-07:00]", "[07:32:00, 1979-05-27T07:32:00-07:00]"),
+        ("{\r\n b = [1, # one\n 2], c = {d = 1,}, # c\n}", "{b = [1, 2], c = {d = 1}}"),
+    ],
+)
+def test_values_of_toml_1_1(newer, older):
+    assert tables.parsed(f"a = {newer}\nz = {{\n}}", "") == tables.parsed(f"a = {older}\nz = {{}}", "")
+
+
+@pytest.mark.parametrize("mistake", ["{,}", "{b = 1,,}", "}", r'"\x1"', "07:32.5"])
+def test_a_mistake_in_toml_1_1_is_named_by_its_line(mistake):
+    with pytest.raises(PackagesError, match=r"no valid uv\.toml.* line 4"):
+        tables.parsed(f"z = {{\n y = 1,\n}}\na = {mistake}\n", "uv.toml")
 
 
 def test_a_private_index_that_a_worker_cannot_read_is_not_passed_over(machines, url, indexes):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import importlib.util
 import json
@@ -10,6 +11,7 @@ import textwrap
 from pathlib import Path
 from typing import Any, Final
 
+from isthmus_bridge.packages.newer_toml import as_older
 from isthmus_bridge.packages.plans import PackagesError
 
 __all__ = ["Table", "get", "has_parser", "parsed", "write"]
@@ -28,8 +30,11 @@ def parsed(text: str, path: str) -> Table:
     """Raises `PackagesError`."""
     if not has_parser():
         raise PackagesError(f"a project needs tomli there: {sys.executable} -m pip install tomli")
+    loads, text = importlib.import_module(_PARSER).loads, text.removeprefix("\ufeff")
+    with contextlib.suppress(ValueError):
+        return dict(loads(text))
     try:
-        return dict(importlib.import_module(_PARSER).loads(text.removeprefix("\ufeff")))
+        return dict(loads(as_older(text)))
     except ValueError as error:
         raise PackagesError(f"{path} is no valid {Path(path).name}: {error}") from None
 
