@@ -77,6 +77,13 @@ def test_versions_run_side_by_side_and_keep_their_processes(standing):
         value(clients[0], "__import__('pytest')")
 
 
+def test_the_client_of_a_task_can_use_a_chunk_port(standing):
+    # That module imports all that the port needs, and checks its version.
+    sealed = "__import__('importlib').import_module('isthmus._transport.sealed')"
+    with standing.client(packages=["numpy==0.1"]) as client:
+        assert value(client, f"len({sealed}.AESGCM(bytes(32)).encrypt(bytes(12), b'a', None))") == 17
+
+
 def test_it_applies_to_all_that_the_client_starts(standing, tmp_path):
     class Actor:
         def version(self):

@@ -27,7 +27,7 @@ from isthmus_bridge.packages.tree import Tree
 
 __all__ = ["provide"]
 
-_LENT: Final = ("isthmus", "isthmus_bridge", "cloudpickle", "zmq")
+_LENT: Final = ("isthmus", "isthmus_bridge", "cloudpickle", "zmq", "cryptography", "_cffi_backend")
 """What executors and the clients of tasks run on. Of the worker's packages, tasks see only these."""
 
 
@@ -37,7 +37,7 @@ def provide(plan: Plan, say: Callable[[str, str], None]) -> str:
     `say` takes `progress` or `note`, and a text.
     """
     specs = filter(None, map(importlib.util.find_spec, _LENT))
-    lent = {spec.name: os.path.dirname(os.path.realpath(spec.origin)) for spec in specs if spec.origin}
+    lent = dict(_link(spec.name, os.path.realpath(spec.origin)) for spec in specs if spec.origin)
     tree = Tree(plan, Path("/client"))
     settings = Settings(tree)
     if names := settings.lacking():
@@ -65,6 +65,12 @@ def provide(plan: Plan, say: Callable[[str, str], None]) -> str:
                 return str(entry.environment)
     say("note", notes.read_text("utf-8"))
     return str(entry.environment)
+
+
+def _link(module: str, origin: str) -> tuple[str, str]:
+    """The name under which an environment finds the module, and its folder or its only file."""
+    folder, file = os.path.split(origin)
+    return (module, folder) if file.startswith("__init__.") else (file, origin)
 
 
 def _digest(tree: Tree, settings: Settings, lent: dict[str, str]) -> str:
@@ -149,9 +155,9 @@ def _install(uv: Uv, asked: Requirements, options: list[str]) -> None:
 
 
 def _lend(site: Path, lent: dict[str, str]) -> None:
-    for name, folder in lent.items():
+    for name, path in lent.items():
         if not (site / name).exists():
-            (site / name).symlink_to(folder)
+            (site / name).symlink_to(path)
     # Child processes of tasks get the same order of folders as their executor.
     shutil.copyfile(Path(__file__).parents[1] / "runtime/path_order.py", site / "_isthmus_path.py")
     (site / "_isthmus.pth").write_text("import _isthmus_path; _isthmus_path.arrange()\n")
