@@ -22,7 +22,7 @@ import pytest
 from client_support import eventually
 
 import isthmus
-from isthmus._cache import units
+from isthmus._cache import line, units
 
 ORDERED = ["strong", "sequential", "weak"]
 LEVELS = [*ORDERED, "eventual"]
@@ -42,6 +42,23 @@ def make(request, cluster, monkeypatch):
     yield make
     for cache in made:
         cache.destroy()
+
+
+def test_a_task_does_not_wait_for_a_node_that_is_refused_for_its_user(cluster, monkeypatch):
+    cache, tries = cluster.cache(uuid.uuid4().hex), []
+    cache.put("a", 1)
+    own = cache._link.memory.nodes[0]
+
+    def refuse(node):
+        tries.append(node)
+        raise PermissionError("the node belongs to the user 65534")
+
+    monkeypatch.setenv("ISTHMUS_CACHE_NODE", str(own))
+    monkeypatch.setattr(line, "take_line", refuse)
+    monkeypatch.setattr(line, "Line", refuse)
+    assert cache.get("b", 2) == 2
+    assert tries.count(own) == 1
+    cache.destroy()
 
 
 @pytest.mark.parametrize("level", LEVELS)

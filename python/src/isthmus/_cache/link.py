@@ -179,8 +179,9 @@ class Link(Handle):
         memory, node, line = self.memory, nodes[0], None
         try:
             line = lines.take_line(node)
-        except OSError:
-            if node == _own_node():
+        except OSError as error:
+            # A node that is refused for its user has started, so waiting for it changes nothing.
+            if node == _own_node() and not isinstance(error, PermissionError):
                 line = yield from _await_node(node, deadline)
         if line is None:
             memory.nodes = nodes[1:]
@@ -253,6 +254,8 @@ def _await_node(node: int, deadline: float) -> Steps[lines.Line | None]:
         yield None, limits.CACHE_RETRY_SECONDS, None
         try:
             return lines.Line(node)
+        except PermissionError:
+            break
         except OSError:
             continue
     return None
