@@ -59,6 +59,13 @@ def hold(started: Path) -> None:
         time.sleep(0.002)
 
 
+def book(runs: Path, size: int) -> bytes:
+    """Adds a byte to the file for each run."""
+    with runs.open("ab") as file:
+        file.write(b".")
+    return bytes(size)
+
+
 def is_direct(future: Any) -> bool:
     """Whether the latest call of a client was sent to its executor."""
     return bool(future._owner.ledger.direct.last_call == future.sequence)

@@ -9,7 +9,19 @@ import signal
 import time
 
 import pytest
-from direct_support import WAIT, AsyncLog, Log, MovedLog, SavedLog, direct, hold, is_direct, stopped, warm
+from direct_support import (
+    WAIT,
+    AsyncLog,
+    Log,
+    MovedLog,
+    SavedLog,
+    book,
+    direct,
+    hold,
+    is_direct,
+    stopped,
+    warm,
+)
 from kit.cluster import eventually, temporary_cluster
 
 import isthmus
@@ -101,6 +113,34 @@ def test_a_call_of_a_lost_session_may_have_run(servers, tmp_path):
     servers.kill("scheduler")
     assert running.exception(WAIT).may_have_run
     eventually(lambda: line._socket.fileno() < 0, "the line is closed")
+
+
+@pytest.mark.parametrize("cancels", [False, True])
+def test_a_call_whose_value_waits_for_its_second_copy_runs_once(servers, tmp_path, cancels):
+    """The worker has reported the outcome, and forgotten the call, when it reads the inquiry about it."""
+    scheduler = servers.scheduler("--worker-lease", str(WAIT))
+    servers.worker(name="first")
+    log = servers.client().options(idempotent=False).actor(Log)
+    warm(log.do)
+    copier, runs = servers.worker(name="second"), tmp_path / "runs"
+
+    def book_in_a_pause():
+        runs.write_bytes(b"")
+        warm(log.do)
+        # The sleeps are the lengths of the faults. The reports arrive in the first, and the inquiry is
+        # answered in the second, before there can be a copy.
+        with concurrent.futures.ThreadPoolExecutor(1) as pool, stopped(copier.pid):
+            with stopped(scheduler.pid):
+                future = log.do(book, runs, 1_500_000)
+                assert is_direct(future)
+                eventually(lambda: runs.stat().st_size, "the call has run")
+                cancelling = pool.submit(lambda: cancels and future.cancel())
+                time.sleep(0.05)
+            time.sleep(0.05)
+        told = "cancelled" if cancelling.result() else len(future.result(WAIT))
+        return told, runs.stat().st_size
+
+    assert [book_in_a_pause() for _ in range(5)] == [(1_500_000, 1)] * 5
 
 
 def test_the_calls_of_a_durable_session_are_not_direct(servers, tmp_path):
