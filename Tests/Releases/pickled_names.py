@@ -24,7 +24,7 @@ PICKLED = {
     "isthmus._streams.producer": "produce",
     "isthmus._task": "_with_options",
     "isthmus.celery._control": "Control",
-    "isthmus.celery._entry": "probe recover release run tick",
+    "isthmus.celery._entry": "inspect probe recover release run tick",
     "isthmus.celery._marks": "forget",
     "isthmus.graph._data": "Csr GraphData",
     "isthmus.graph._files.assembly": "assemble",

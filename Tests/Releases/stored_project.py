@@ -1,4 +1,4 @@
-"""The files and packages that stored_code.py and stored_fingerprints.py bring to their workers.
+"""The files and packages that stored_code.py, stored_fingerprints.py and stored_inputs.py use on workers.
 
 They are texts, so that no worker can import them from this checkout. They are part of stored fingerprints,
 and never change.
@@ -68,10 +68,13 @@ FILES = {
     "config/town.txt": "Corinth",
     "pyproject.toml": '[project]\nname = "shop"\nversion = "1"\ndependencies = ["tiny==1"]\n',
 }
+#: The state of a database or a pattern has the times of its files, which no copy keeps. So the database is
+#: empty, and the pattern matches nothing.
+INPUTS = {"town.txt": "Corinth", "prices.txt": "12", "inbox/first": "", "parts/notes.txt": "", "empty.db": ""}
 
 
-def write_project(folder: Path) -> Path:
-    for name, text in FILES.items():
+def write_project(folder: Path, files: dict[str, str] = FILES) -> Path:
+    for name, text in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
     return folder
@@ -84,3 +87,11 @@ def offer_packages(cluster: Cluster) -> None:
     for name in ("small", "tiny"):
         for version in ("1", "2"):
             wheel(wheels, name, version)
+
+
+def offer_inputs(cluster: Cluster) -> Path:
+    """Returns the folder in which the cluster's processes start, since stored paths must be relative."""
+    folder = write_project(cluster.directory / "inputs", INPUTS)
+    cluster.prefix = "env", "-C", str(folder)
+    cluster.environment["SHOP_REGION"] = "north"
+    return folder

@@ -183,6 +183,7 @@ def _answers(cluster: Cluster) -> Iterator[tuple[str, Any]]:
     for verb in ("status", "nodes", "backends", "tasks", "results"):
         yield verb, cluster.listing(verb)
     yield "explain", cluster.listing("explain", waiting.task_id)
+    yield "stack", cluster.listing("stack", waiting.task_id)
     yield "output", cluster.listing("output", ended.task_id)
     yield "results NAME", cluster.listing("results", "batch")
     yield "results NAME --forget", cluster.listing("results", "batch", "--forget")

@@ -19,7 +19,7 @@ from stored_kit import (
     temporary_cluster,
     title,
 )
-from stored_project import offer_packages, write_project
+from stored_project import offer_inputs, offer_packages, write_project
 
 import isthmus
 
@@ -49,6 +49,26 @@ def test_a_stored_fingerprint_matches_until_its_code_is_edited(stored: Path, tmp
         (project / "config/plugin.py").write_text("NAME = 'second'\n")
         printed = printed_by("stored_fingerprints.py", folder, cluster.address, project)
     assert [line.split()[0] for line in printed.splitlines() if line.endswith(" miss")] == ["by_name"]
+
+
+@pytest.mark.parametrize("stored", sorted(STORED.glob(f"*/{PYTHON}/inputs")), ids=title)
+def test_a_stored_result_is_a_hit_until_its_input_changes(stored: Path, tmp_path: Path) -> None:
+    folder = private_copy(stored, tmp_path / "results")
+    with temporary_cluster() as cluster:
+        inputs = offer_inputs(cluster)
+        cluster.scheduler()
+        worker = cluster.worker()
+        printed = printed_by("stored_inputs.py", folder, cluster.address)
+        assert printed == (stored / "printed.txt").read_text().replace(" miss\n", " hit\n")
+        # Each call has one input, so all can change at once. The variable needs a new worker.
+        changed = ("prices.txt", "override.txt", "inbox/second", "parts/first.csv", "empty.db")
+        write_project(inputs, dict.fromkeys(changed, "13"))
+        cluster.environment["SHOP_REGION"] = "south"
+        worker.terminate()
+        worker.wait(DEADLINE_SECONDS)
+        cluster.worker()
+        printed = printed_by("stored_inputs.py", folder, cluster.address)
+    assert [line.split()[0] for line in printed.splitlines() if line.endswith(" hit")] == ["unchanged"]
 
 
 @pytest.mark.parametrize("stored", sorted(STORED.glob("*/swift")), ids=title)

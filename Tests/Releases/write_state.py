@@ -1,10 +1,12 @@
 """`python Tests/Releases/write_state.py COMMIT`: let a release store the work of the users' scripts.
 
-It writes journals, dumps of Redis and cached results for this Python, and key files; see README.md.
+It writes journals, dumps of Redis and cached results for this Python, and the records that hold for any
+Python; see README.md.
 """
 
 from __future__ import annotations
 
+import contextlib
 import getpass
 import json
 import os
@@ -13,7 +15,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from unittest import mock
 
@@ -29,9 +31,10 @@ from stored_kit import (
     redis_server,
     temporary_cluster,
 )
-from stored_project import offer_packages, write_project
+from stored_project import offer_inputs, offer_packages, write_project
 
 import isthmus
+from isthmus._base import limits
 
 CHECKOUT = Path(isthmus.__file__).parents[3]
 #: The script runs under a name without a folder, and the client gives no name of this machine.
@@ -98,6 +101,65 @@ def fill_code(cluster: Cluster, client: isthmus.Client) -> None:
             force_a_snapshot(cluster)
 
 
+@contextlib.contextmanager
+def doomed_worker(cluster: Cluster, label: str, *options: str) -> Iterator[None]:
+    """A worker whose running tasks are lost at the end of the block."""
+    worker = cluster.worker(
+        "--label", f"{label}=yes", "--drain-timeout", "1ms", *options, name="doomed", slots=2
+    )
+    yield
+    worker.terminate()
+    cluster.wait_until_gone("doomed")
+
+
+def fill_failures(cluster: Cluster, client: isthmus.Client) -> None:
+    def unfinished() -> dict[str, isthmus.JobStatus]:
+        return {each.key.partition("/")[2]: each for each in client.jobs() if not each.ended}
+
+    def only_two_linger() -> bool:
+        return {way: each.done for way, each in unfinished().items()} == {"stopped": 1, "lost": 1}
+
+    for edition in BATCHES:
+        with doomed_worker(cluster, "doomed", *SWIFT_FUNCTIONS):
+            run_script("stored_failures.py", cluster.address, edition)
+            eventually(only_two_linger, "the other jobs have ended")
+            client.job(unfinished()["stopped"].id).cancel()
+            eventually(lambda: "stopped" not in unfinished(), "the job is stopped")
+        eventually(lambda: not unfinished(), "the last job is lost")
+        if edition == "in-the-snapshot":
+            force_a_snapshot(cluster)
+    # Ids and times differ between the stores, so each keeps what the release has said about its jobs.
+    client.queue("statuses").put([vars(each) for each in client.jobs()]).result()
+
+
+def leave_a_suspended_task(cluster: Cluster, name: str) -> None:
+    """Its client stays in the middle of a series of cancellations, for which there is no public call."""
+    # It outlives its scheduler, and would keep this program waiting for another one.
+    client = cluster.client(reconnect_timeout=1)
+    client.options(name=name, affinity={name: "yes"}).submit(isthmus.command("true"))
+    client.flush()
+    engine = client._engine
+    with engine.ledger.link_lock:
+        engine.link.suspension.ask()
+    engine.push()
+    eventually(lambda: engine.link.suspension.is_unbegun(engine.ledger.sequence, 0), "the task is suspended")
+
+
+def fill_cancelling(cluster: Cluster, _: isthmus.Client) -> None:
+    """Leaves the entries 130 to 132. The tasks are commands, so that a worker with any Python runs them."""
+    cluster.environment["PAUSE"] = "3600"
+    echo = isthmus.command("sh", "-c", "sleep ${PAUSE:-0}; echo ran")
+    for edition in BATCHES:
+        with cluster.client() as client, client.detached(edition) as batch:
+            tasks = batch.options(affinity={edition: "yes"})
+            with doomed_worker(cluster, edition):
+                eventually(tasks.submit(echo).running, "the first task has begun")
+            tasks.submit(echo)
+        leave_a_suspended_task(cluster, edition)
+        if edition == "in-the-snapshot":
+            force_a_snapshot(cluster)
+
+
 def fill(cluster: Cluster, state: str, work: Work) -> None:
     client = start(cluster, "--state", state)
     work(cluster, client)
@@ -147,6 +209,35 @@ def write_swift_result(target: Path) -> None:
     (target / "value.json").write_text(json.dumps(value) + "\n")
 
 
+def write_inputs(target: Path) -> None:
+    target.mkdir()
+    with temporary_cluster() as cluster:
+        offer_inputs(cluster)
+        start(cluster)
+        (target / "printed.txt").write_text(printed_by("stored_inputs.py", target, cluster.address))
+
+
+def write_cancelling(target: Path) -> None:
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        mock.patch.dict(os.environ, LOGNAME="user"),
+        mock.patch.object(platform, "node", return_value="host"),
+        mock.patch.object(limits, "SUSPENSION_IDLE_SECONDS", 3600),
+    ):
+        write(target, Path(folder), fill_cancelling)
+
+
+def write_bindings(target: Path) -> None:
+    """The suffix keeps formatters and linters away from the files."""
+    target.mkdir()
+    for name, source in (
+        ("Zoo.swift.txt", [CHECKOUT / "Tests/Support/BoundModules/zoo"]),
+        ("swift_functions.py.txt", SWIFT_FUNCTIONS),
+    ):
+        command = [BINARY, "bindings", "--python", sys.executable, *source, "-o", target / name]
+        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+
+
 def check_anonymous(folder: Path) -> None:
     # A name follows that of its field. Alone, a short one would also be found in random bytes.
     words = [f"host{platform.node()}", f'"{platform.node()}"', f"user{getpass.getuser()}"]
@@ -175,6 +266,7 @@ def main(commit: str) -> None:
         (target, fill_tasks),
         (target / "services", fill_services),
         (target / "code", fill_code),
+        (target / "failures", fill_failures),
     ):
         with tempfile.TemporaryDirectory() as folder, mock.patch.dict(os.environ, LOGNAME="user"):
             write(place, Path(folder), work)
@@ -184,6 +276,11 @@ def main(commit: str) -> None:
     run.write_text(run.read_text().replace(f'"{platform.node()}"', '"host"'))
     with tempfile.TemporaryDirectory() as folder:
         write_results(target / "fingerprints", "stored_fingerprints.py", write_project(Path(folder)))
+    write_inputs(target / "inputs")
+    if not (cancelling := STORED / commit / "cancelling").exists():
+        write_cancelling(cancelling)
+    if not (bindings := STORED / commit / "bindings").exists():
+        write_bindings(bindings)
     if not (swift := STORED / commit / "swift").exists():
         write_swift_result(swift)
     if not (keys := STORED / commit / "keys").exists():
