@@ -58,7 +58,7 @@ extension Trait where Self == ConditionTrait {
         return .enabled(Comment(rawValue: "it is slow in a debug build: \(remedy)")) {
             #if DEBUG
                 if !testsAll && !CommandLine.arguments.contains(where: { $0.hasPrefix("--filter") }) {
-                    LeftOut.add("the suites that are slow in a debug build", remedy)
+                    LeftOut.add("the tests that are slow in a debug build", remedy)
                     return false
                 }
             #endif

@@ -8,7 +8,8 @@ import Testing
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct LongLifeTests {
     private static let recursionLimit = TaskFunction.python("sys:getrecursionlimit")
 
-    @Test func `Each task has a function and options of its own, also across a restart`() async throws {
+    @Test(.slowInDebug)
+    func `Each task has a function and options of its own, also across a restart`() async throws {
         let cluster = try DurableCluster()
         let client = try await Client(
             connecting: cluster.address, initializer: TaskInitializer(.python("sys:setrecursionlimit"), 1234))

@@ -82,7 +82,7 @@ import Wire
         try await cluster.stop()
     }
 
-    @Test func anEndedTaskKeepsTheNameOfAFunctionThatWasForgotten() async throws {
+    @Test(.slowInDebug) func anEndedTaskKeepsTheNameOfAFunctionThatWasForgotten() async throws {
         let cluster = try await TestCluster()
         let worker = try TestWorker(cluster).connected()
         let client = try TestClient(cluster).connected()

@@ -31,7 +31,7 @@ import Wire
         return (outcomes, attempts)
     }
 
-    @Test func twoHundredThousandTasksGoThroughOneSlot() async throws {
+    @Test(.slowInDebug) func twoHundredThousandTasksGoThroughOneSlot() async throws {
         let tasks = 200_000
         let cluster = try await TestCluster()
         let client = try TestClient(cluster).connected()

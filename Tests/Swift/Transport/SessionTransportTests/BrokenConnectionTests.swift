@@ -8,7 +8,7 @@ import ZeroMQ
 
 /// The connection is interrupted and re-established. Nothing is lost, repeated or out of order.
 @Suite(.exclusive) struct BrokenConnectionTests {
-    @Test(arguments: Transport.breakable) func aHundredThousandFramesSurviveInterruptions(
+    @Test(.slowInDebug, arguments: Transport.breakable) func aHundredThousandFramesSurviveInterruptions(
         over transport: Transport
     ) throws {
         let cluster = try ProxiedCluster(over: transport)
@@ -53,7 +53,8 @@ import ZeroMQ
         try harness.until("acknowledgements") { peer.connector.link.isDrained }
     }
 
-    @Test(arguments: Transport.breakable) func aLargeAttachmentSurvivesInterruption(over transport: Transport)
+    @Test(.slowInDebug, arguments: Transport.breakable)
+    func aLargeAttachmentSurvivesInterruption(over transport: Transport)
         throws
     {
         let cluster = try ProxiedCluster(over: transport)

@@ -53,7 +53,7 @@ func removeTree(_ path: String) { try? FileManager.default.removeItem(atPath: pa
         #expect(try peer.received.map { try $0.numbers() } == [[1, 2, 3], [4, 5]])
     }
 
-    @Test(arguments: Transport.allCases) func attachmentsOfAnySizeArriveWithTheirRecords(
+    @Test(.slowInDebug, arguments: Transport.allCases) func attachmentsOfAnySizeArriveWithTheirRecords(
         over transport: Transport
     ) throws {
         let place = try Place(transport)
