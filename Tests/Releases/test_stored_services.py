@@ -23,6 +23,8 @@ def client(request: pytest.FixtureRequest) -> Iterator[isthmus.Client]:
         cluster.worker("--label", "late=yes", slots=2)
         with cluster.client() as current:
             yield current
+        # A drain would take as long as the test.
+        cluster.stop_everything(drain=False)
 
 
 def test_the_served_queue_and_the_schedule_run_their_functions(client: isthmus.Client) -> None:
