@@ -152,13 +152,16 @@ func bothWays(
         let client = try await SharedCluster.client
         let python = client.makeInterpreter()
         let others = try await client.actors().map(\.actor.id)
+        let began = ContinuousClock.now
         var sum = 0
         for try await row in try await python.eval("[{'n': n} for n in range(1000)]") {
             sum += try await row.value(as: [String: Int].self)["n"] ?? 0
         }
         #expect(sum == 499_500)
         let statuses = try await client.actors().filter { !others.contains($0.actor.id) }
-        #expect(statuses.count == 1 && statuses[0].endedCalls < 100)
+        // However slow the loop is, the rows that it has dropped are released by one call every 20 ms.
+        let releases = Int((ContinuousClock.now - began) / Duration.milliseconds(20))
+        #expect(statuses.count == 1 && Int(statuses[0].endedCalls) < 100 + releases)
         await python.close()
     }
 
