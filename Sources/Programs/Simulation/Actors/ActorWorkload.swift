@@ -170,9 +170,8 @@ final class ActorWorkload: Workload {
             if task(try record.attempts[0].task)?.actor != nil { world.count(actor: .guestReturned) }
         case .wrote(let record) where record.type == .workerFinished:
             let end = try AttemptEnd(record)
-            if end.payload.object != nil {
-                task(end.head.attempt.task)?.madeObjectIn = end.head.attempt.number
-            }
+            guard end.payload.object != nil, let call = task(end.head.attempt.task) else { return }
+            call.madeObjectIn = end.head.attempt.number
         case .step(.absorbed(.attemptDisowned(let handle))):
             guard let id = worker.loop?.core.id(of: handle), task(id.task) == nil else { return }
             if worker.loop?.core.isAside(handle) == true { world.count(actor: .hostOutlasted) }
