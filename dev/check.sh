@@ -8,7 +8,7 @@ swift_sources() { git ls-files --cached --others --exclude-standard '*.swift' | 
 python_sources=(python bridge Tests examples benchmarks dev)
 pages=(Sources/Operations/Dashboard/Page python/src/isthmus/viz/_tiles/page)
 check_page() { DENO_NO_UPDATE_CHECK=1 .venv/bin/deno "$@" "${pages[@]}"; }
-check_shell() { shellcheck --severity=warning --exclude=SC1007,SC2054 dev/*.sh .ci/run; }
+check_shell() { shellcheck --severity=warning --exclude=SC1007,SC2054 dev/*.sh .devcontainer/*.sh .ci/run; }
 
 if [ "${1:-}" = --shell ]; then
     check_shell
