@@ -12,30 +12,33 @@ cd "$(dirname "$0")/.."
 say() { printf '\033[1m%s\033[0m\n' "$*"; }
 fail() { printf 'workspace: %s\n' "$*" >&2; exit 2; }
 
-cache=${XDG_CACHE_HOME:-$(echo ~)/.cache}/isthmus
+[[ ${XDG_CACHE_HOME:-} = /* ]] && cache=$XDG_CACHE_HOME/isthmus || cache=~/.cache/isthmus
 workspace=$cache/workspace clone=$(pwd -P)
 [ "${1:-}" = --clean ] && is_clean=1 || is_clean=
 command=("${@:1+${is_clean:-0}}")
-[ ${#command[@]} != 0 ] || fail "name a command, for example: dev/workspace.sh make test-full"
+[[ ${command[0]:--} != -* ]] || fail "name a command, for example: dev/workspace.sh [--clean] make test-full"
 [ ! "$clone" -ef "$workspace" ] || fail "this folder is the workspace. Run the command itself."
 [ -e .git ] || fail "$clone is not a clone of git, so its tracked files are not known."
 # A hook of git sets these, and they would lead the commands below into the user's repository.
-# shellcheck disable=SC2046  # It is a list.
-unset $(git rev-parse --local-env-vars)
+unset GIT_DIR GIT_COMMON_DIR GIT_INDEX_FILE GIT_OBJECT_DIRECTORY GIT_WORK_TREE
 
 mkdir -p "$workspace"
 exec {lock}>"$cache/workspace.lock"
-flock --nonblock $lock || { say "Waiting for another command in $workspace" && flock $lock; }
+flock --wait 1 $lock || { say "Waiting for another command in $workspace" && flock $lock; }
 
-snapshot=$(git stash create)
-snapshot=${snapshot:-$(git rev-parse HEAD)}
+# The workspace is a repository with one commit, because the checks ask git for the files. It is made anew, so
+# git compares all contents. It writes only the files that differ, and the others are not compiled again.
+rm -rf "$workspace/.git"
+git -c init.defaultBranch=main init --quiet --template= "$workspace"
+git -C "$workspace" config core.autocrlf false
+git ls-files -z | while IFS= read -rd '' file; do
+    if [ -f "$file" ] || [ -L "$file" ]; then printf '%s\0' "$file"; fi
+done | git --git-dir "$workspace/.git" --work-tree . update-index --add -z --stdin
 cd "$workspace"
-# The checks ask git for the files. Without its old index, git compares all contents, and writes only the
-# files that differ. The others keep their times, so they are not compiled again.
-rm -rf .git
-git -c init.defaultBranch=main init --quiet --template=
-git -c protocol.version=2 fetch --quiet --no-tags --depth 1 "$clone" "$snapshot"
-git reset --quiet FETCH_HEAD
+tree=$(git write-tree)
+snapshot=$(git -c user.name=workspace -c user.email=workspace@localhost commit-tree -m "$clone" "$tree")
+rm .git/index
+git reset --quiet "$snapshot"
 git update-index -q --refresh >/dev/null || true
 git reset --quiet --hard
 git clean --quiet -ffd
@@ -70,11 +73,12 @@ key=$(
     grep -sE '"(location|revision)"' Package.resolved || true
 )
 if [ "$key" != "$(cat .build/workspace-key 2>/dev/null)" ]; then
-    [ ! -e .build/workspace-key ] || say "The toolchain, a flag or a package has changed. All is built again."
+    [ ! -e .build/workspace-key ] || say "The toolchain, a flag or a package is new. All is built again."
     rm -rf .build/{*-linux-*,debug,release,plugins,quick,build.db*,standard.h*}
     echo "$key" >.build/workspace-key
 fi
 
 say "Running in $workspace: ${command[*]}"
-# A server that the command leaves behind must not hold the lock.
-ISTHMUS_UV_CACHE=$cache/uv "${command[@]}" {lock}>&-
+# The lock lasts as long as the command. A server that the command leaves behind must not inherit it.
+(tail --pid $$ --sleep-interval 0.1 --follow /dev/null </dev/null >/dev/null 2>&1 &)
+ISTHMUS_UV_CACHE=$cache/uv exec "${command[@]}" {lock}>&-

@@ -99,6 +99,23 @@ def test_a_file_that_was_not_committed_does_not_reach_the_next_clone(clones):
     assert "No such file" in clones.run("test $(cat changed) = 1 || exit 7; cat staged", "--clean", status=1)
 
 
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ("touch -d 2001-01-01 kept", "test $(cat kept) = 1"),
+        ("echo 2 >new; git add new; rm new", "test ! -e new"),
+        ("echo 2 >new; git add --intent-to-add new", "test $(cat new) = 2"),
+        ("git rm --quiet --cached kept", "test ! -e kept"),
+        ("rm kept; mkdir kept; touch kept/inner", "test ! -e kept"),
+        ("git update-index --assume-unchanged kept; echo 2 >kept", "test $(cat kept) = 2"),
+    ],
+)
+def test_the_copy_has_the_tracked_files_as_they_are_on_the_disk(clones, change, expected):
+    clones.run(":")
+    subprocess.run(["sh", "-ec", change], cwd=clones.origin, check=True)
+    clones.run(expected, clone=clones.origin)
+
+
 def test_a_clean_run_finds_no_packages_programs_or_logs_of_an_earlier_one(clones):
     made = [".venv/lib/dropped.py", f"{RESULTS}/tool", f"{RESULTS}/tool.resources/old.py", ".build/site/a"]
     compiled = [f"{RESULTS}/Tool.build/a.o", ".build/quick/build.db"]
@@ -124,6 +141,13 @@ def test_a_second_command_waits_for_the_first(clones):
             first.communicate("\n")
             second.communicate()
     assert (first.returncode, second.returncode) == (0, 0)
+
+
+def test_a_signal_ends_the_command_and_not_only_its_lock(clones):
+    with clones.start("trap 'exit 7' TERM; echo ready; while :; do read -rt 1 || true; done") as first:
+        assert "ready\n" in iter(first.stdout.readline, "")
+        first.terminate()
+        assert first.wait() == 7
 
 
 def test_a_process_that_a_command_leaves_behind_does_not_hold_the_lock(clones):
