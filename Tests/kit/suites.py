@@ -106,7 +106,9 @@ def pytest_pycollect_makemodule(module_path: Path, parent: pytest.Collector) -> 
     if not config.option.suite:
         if BUILD != "quick" or module_path.resolve() in dict(_arguments(config)):
             return None
-        needs.leave_out(config, _BEYOND_QUICK)
+        # pytest also looks at the neighbours of a file that is named.
+        if any(path in module_path.resolve().parents for path, _ in _arguments(config)):
+            needs.leave_out(config, _BEYOND_QUICK)
     return Unlisted.from_parent(parent, path=module_path)
 
 
