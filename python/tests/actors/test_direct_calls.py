@@ -197,6 +197,16 @@ def test_output_and_log(log, call):
     assert call(log.do).output.stdout == ""
 
 
+def test_input_that_is_reported_after_the_end_of_the_session_is_ignored(servers):
+    with servers.client() as other:
+        warm(other.actor(Log).do)
+        answers = other._engine.ledger.direct
+    assert answers._epoll.closed
+    answers.has_input = True
+    answers.tend()
+    assert not answers.has_input
+
+
 def test_forwarded_output_and_counts_of_a_client_that_closes(servers, client, capsys):
     with client.actor(Log, name="counted"):
         with servers.client(forward_output=True) as other:

@@ -141,6 +141,9 @@ class Answers:
             lead.drained(before - len(self._ledger.table))
 
     def _take_ready(self) -> None:
+        # A thread that slept while another one ended the session may still report input.
+        if not self._lines:
+            return
         for descriptor, events in self._epoll.poll(0, limits.CONNECTIONS_MAX):
             line = self._lines.get(descriptor)
             if line is None:
