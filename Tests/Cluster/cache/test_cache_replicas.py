@@ -183,7 +183,7 @@ def test_without_a_worker_the_error_says_what_to_do(cluster):
     cluster.scheduler()
     client = cluster.client()
     with pytest.raises(isthmus.CacheUnavailable, match="no worker to keep the entries; start one"):
-        client.cache("early", timeout=0.5).put("key", 1)
+        client.cache("early", timeout=3).put("key", 1)
     start_workers(cluster, "a")
     cache = client.cache("early")
     cache["key"] = 2

@@ -153,7 +153,10 @@ class Link(Handle):
                     way = self._over_line if nodes else self._through_scheduler
                     reply, counters = yield from way([*large, head + tail], nodes, deadline)
                 except _NoAnswer as failure:
-                    flags, why = flags | (units.IS_REPEAT if failure.was_sent else 0), str(failure)
+                    flags |= units.IS_REPEAT if failure.was_sent else 0
+                    # A last try that had little time says less about the cause than the earlier ones.
+                    if deadline - now > self.timeout / 2 or time.monotonic() < deadline:
+                        why = str(failure)
                 else:
                     if reply.status == units.UNKNOWN_CACHE:
                         memory.forget()
