@@ -158,6 +158,6 @@ def _lend(site: Path, lent: dict[str, str]) -> None:
     for name, path in lent.items():
         if not (site / name).exists():
             (site / name).symlink_to(path)
-    # Child processes of tasks get the same order of folders as their executor.
+    # The worker's `PYTHONPATH` may lack our `sitecustomize`, and must not hide packages from the start on.
     shutil.copyfile(Path(__file__).parents[1] / "runtime/path_order.py", site / "_isthmus_path.py")
-    (site / "_isthmus.pth").write_text("import _isthmus_path; _isthmus_path.arrange()\n")
+    (site / "_isthmus.pth").write_text("import _isthmus_path; _isthmus_path.reorder()\n")

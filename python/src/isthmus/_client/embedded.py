@@ -171,8 +171,12 @@ def import_path() -> dict[str, str]:
     paths = list(dict.fromkeys(map(os.path.abspath, sys.path)))
     installed = sysconfig.get_path("purelib")
     appended = paths[paths.index(installed) :] if installed in paths else []
-    lists = {"PYTHONPATH": paths, "ISTHMUS_PATH_LAST": appended}
-    return {name: os.pathsep.join(path for path in some if path not in own) for name, some in lists.items()}
+    folders, last = ([path for path in some if path not in own] for some in (paths, appended))
+    if not last:
+        return {"PYTHONPATH": os.pathsep.join(folders), "ISTHMUS_PATH_LAST": ""}
+    from isthmus_bridge.runtime import path_order
+
+    return {"PYTHONPATH": path_order.with_startup(folders), path_order.VARIABLE: os.pathsep.join(last)}
 
 
 def _with_dask_settings(environment: dict[str, str]) -> dict[str, str]:
@@ -232,6 +236,8 @@ class Cluster:
         for address in backends:
             command += ["--backend", address]
         environment = _with_dask_settings(os.environ | import_path())
+        # Our `sitecustomize` would take the processes of a driver's own cluster for those of the driver.
+        environment.pop("ISTHMUS_DRIVER_NOTES", None)
         try:
             with self.log.open("wb") as log:
                 # The child inherits the lock with the file, so the lock is released when the child ends.

@@ -1,42 +1,68 @@
-"""Python imports this at the start of each process that a driver starts. It adapts the engine's library."""
+"""Python imports this at its start. It orders the import path, and in a driver adapts the engine's library.
 
-from __future__ import annotations
+A task may start any Python, so this has only syntax that Python 2 knows.
+"""
 
-import importlib.util
 import os
-import runpy
 import sys
 
+_HERE = os.path.dirname(os.path.abspath(__file__))
+_BRIDGE = os.path.dirname(os.path.dirname(_HERE))
 
-def _start() -> None:
-    here = os.path.dirname(os.path.abspath(__file__))
-    sys.path[:] = [folder for folder in sys.path if folder != here]
-    bridge = os.path.dirname(os.path.dirname(here))
-    runpy.run_path(os.path.join(bridge, "runtime", "path_order.py"))["arrange"]()
-    # A worker of Ray gets this variable. It stays in a working_dir that the program has given to Ray.
-    start = os.environ.pop("ISTHMUS_START_FOLDER", "")
-    if start and "working_dir_files" not in os.getcwd():
-        os.chdir(start)
-    # This module hides the one that the environment itself may have.
+
+def _order_path():
+    # type: () -> None
+    # Until this is done, a folder that belongs last could hide `runpy` and the modules that it imports.
+    names = {}  # type: dict[str, object]
+    with open(os.path.join(_BRIDGE, "runtime", "path_order.py"), "rb") as file:
+        exec(file.read(), names)
+    names["reorder"]()  # type: ignore[operator]
+    is_startup = names["is_startup"]
+    sys.path[:] = [one for one in sys.path if one != _HERE and not is_startup(one)]  # type: ignore[operator]
+
+
+def _import_hidden():
+    # type: () -> None
+    """This module hides the one that the environment itself may have."""
     own = sys.modules.pop(__name__)
     try:
-        if importlib.util.find_spec(__name__):
-            importlib.import_module(__name__)
+        __import__(__name__)
+    except ImportError as error:
+        if getattr(error, "name", __name__) != __name__:
+            raise
     finally:
         sys.modules.setdefault(__name__, own)
-    engine = os.environ.get("ISTHMUS_DRIVES")
-    if not engine or "ISTHMUS_DRIVER_NOTES" not in os.environ or not importlib.util.find_spec(engine):
+
+
+def _adapt(engine):
+    # type: (str) -> None
+    import importlib.util
+
+    if not importlib.util.find_spec(engine):
         return
     # This Python may not have the package, or another release of it.
-    spec = importlib.util.spec_from_file_location("isthmus_bridge", os.path.join(bridge, "__init__.py"))
+    spec = importlib.util.spec_from_file_location("isthmus_bridge", os.path.join(_BRIDGE, "__init__.py"))
     assert spec is not None
     sys.modules.setdefault(spec.name, importlib.util.module_from_spec(spec))
     try:
         importlib.import_module("isthmus_bridge.drivers.current").adapter().install()
     except Exception as error:
         # Python would go on, and the program might use another engine than that of the cluster.
-        sys.stderr.write(f"isthmus: {sys.executable} cannot drive {engine}: {error!r}\n")
+        sys.stderr.write("isthmus: " + sys.executable + " cannot drive " + engine + ": " + repr(error) + "\n")
         os._exit(1)
+
+
+def _start():
+    # type: () -> None
+    _order_path()
+    # A worker of Ray gets this variable. It stays in a working_dir that the program has given to Ray.
+    start = os.environ.pop("ISTHMUS_START_FOLDER", "")
+    if start and "working_dir_files" not in os.getcwd():
+        os.chdir(start)
+    _import_hidden()
+    engine = os.environ.get("ISTHMUS_DRIVES")
+    if engine and "ISTHMUS_DRIVER_NOTES" in os.environ and sys.version_info.major > 2:
+        _adapt(engine)
 
 
 if __name__ == "sitecustomize":
