@@ -274,6 +274,18 @@ def test_neutral_chunks(count: int) -> None:
     assert (columns.unpacked(values), failure) == (list(range(count)), None)
 
 
+@pytest.mark.parametrize("wrap", [lambda x: x, lambda x: {"a": x}], ids=["itself", "nested"])
+def test_neutral_chunks_keep_the_values_of_a_reused_result(wrap: Any) -> None:
+    buffer = [0]
+
+    def fill(number: int) -> object:
+        buffer[0] = number
+        return wrap(buffer)
+
+    values, _ = neutral.unpack(neutral.pack(run_neutral_chunk(fill, [range(10)])))
+    assert columns.unpacked(values) == [wrap([n]) for n in range(10)]
+
+
 def test_neutral_chunks_report_failures() -> None:
     values, failure = neutral.unpack(neutral.pack(run_neutral_chunk(int, [["1", "2", "x", "4"]])))
     assert columns.unpacked(values) == [1, 2]

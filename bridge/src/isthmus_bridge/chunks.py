@@ -7,6 +7,9 @@ value of such a task is `(values, failure)`:
 * `values`: the results in order, up to the first element that raised an exception;
 * `failure`: None, or the `isthmus_bridge.errors.Failure` of the next element. Later elements are not called.
 
+Each result is sent as it was when its call returned, even if a later call changes the same object. So until
+the chunk is pickled, `values` may contain objects that only stand for results.
+
 A cancellation is not a failure of an element: the whole chunk ends as cancelled. The calls of a coroutine
 function are awaited one after another in a single coroutine.
 
@@ -17,8 +20,12 @@ the function returned a value without a neutral form.
 
 from __future__ import annotations
 
-from types import CoroutineType
-from typing import TYPE_CHECKING, Any
+import contextlib
+import functools
+import pickle
+import sys
+from types import CoroutineType, FunctionType
+from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge import neutral
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
@@ -27,10 +34,14 @@ from isthmus_bridge.values import columns
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Sequence
+    from types import CellType
 
     Chunk = tuple[list[Any], Failure | None]
 
-__all__ = ["FailedChunk", "run_chunk", "run_neutral_chunk"]
+__all__ = ["ATOMS", "FailedChunk", "Renewed", "run_chunk", "run_neutral_chunk", "with_cells"]
+
+ATOMS: Final = frozenset({type(None), bool, int, float, complex, str, bytes, range})
+"""The built-in types whose values never change, and contain no others."""
 
 
 class FailedChunk(neutral.Packed):
@@ -43,26 +54,124 @@ class FailedChunk(neutral.Packed):
         self.failure = failure
 
 
+class Renewed(functools.partial[Any]):
+    """Calls a new copy of a function each time. As a partial, it shows the function to those who look."""
+
+    _data: bytes
+    _buffers: list[Any]
+    _latest: Any = None
+
+    @classmethod
+    def of(cls, function: Callable[..., Any], data: bytes, buffers: list[Any]) -> Renewed:
+        """`data` and `buffers` are a pickle of `function`; see `pickles.apart`."""
+        made = cls(function)
+        made._data, made._buffers = data, buffers
+        return made
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Load the function and call it."""
+        function = self._latest = pickle.loads(self._data, buffers=self._buffers)
+        return function(*args, **kwargs)
+
+    def isthmus_chunk(self, chunk: Chunk) -> Chunk:
+        """See `_ended`."""
+        return _ended(self._latest, *chunk)
+
+
+def with_cells(function: FunctionType, cells: tuple[CellType, ...] | None) -> FunctionType:
+    """A function with the same code and globals, but with other cells and without defaults."""
+    made = FunctionType(function.__code__, function.__globals__, function.__name__, None, cells)
+    for name in functools.WRAPPER_ASSIGNMENTS:
+        setattr(made, name, getattr(function, name))
+    return made
+
+
+class _Keeper:
+    """Protects the results of a chunk from its later calls."""
+
+    def __init__(self, count: int, *, is_neutral: bool) -> None:
+        #: The types of the results that need no protection. Coroutines get it when they have been awaited.
+        self.safe: set[type] = {*ATOMS, CoroutineType}
+        self._last = count - 1
+        self._copy: Callable[[Any], Any] | None = _deep_copy if is_neutral else None
+        self._unsafe: set[type] = set()
+        self._array = getattr(sys.modules.get("numpy"), "ndarray", None)
+
+    def kept(self, value: Any, place: int) -> Any:
+        """What to encode for the result of the call in this place."""
+        if place == self._last:
+            # No call follows. Large results are mostly alone in their chunk, and so are not copied.
+            return value
+        kind, are_safe = type(value), ATOMS.issuperset
+        if kind is tuple:
+            if are_safe(map(type, value)):
+                return value
+        elif kind is list or kind is dict:
+            if are_safe(map(type, value)) and (kind is list or are_safe(map(type, value.values()))):
+                return value.copy()
+        elif kind is self._array:
+            # Views may need more: they can repeat their data, or be a part of a file.
+            if value.base is None and value.flags.writeable and not value.dtype.hasobject:
+                return value.copy("K")
+        elif kind not in self._unsafe:
+            from isthmus_bridge.pickles.apart import is_value
+
+            if is_value(kind):
+                self.safe.add(kind)
+                return value
+            self._unsafe.add(kind)
+        if self._copy is None:
+            # This imports cloudpickle, which takes time.
+            from isthmus_bridge.pickles.apart import Snapshots
+
+            self._copy = Snapshots().of
+        return self._copy(value)
+
+
+def _deep_copy(value: Any) -> Any:
+    """A copy with the same neutral form, or the value itself if it cannot be copied."""
+    if type(value) is memoryview:
+        return value.tobytes()
+    # This is several times faster than `deepcopy`, but needs classes that can be imported.
+    with contextlib.suppress(Exception):
+        return pickle.loads(pickle.dumps(value, 5))
+    import copy
+
+    with contextlib.suppress(Exception):
+        return copy.deepcopy(value)
+    return value
+
+
 def run_chunk(
     function: Callable[..., Any], columns: Sequence[Sequence[Any]]
 ) -> Chunk | Coroutine[Any, Any, Chunk]:
     """Call `function` for each row of `columns`. The module's docstring describes the result."""
+    return _run(function, columns, is_neutral=False)
+
+
+def _run(
+    function: Callable[..., Any], columns: Sequence[Sequence[Any]], *, is_neutral: bool
+) -> Chunk | Coroutine[Any, Any, Chunk]:
     values: list[Any] = []
     failure = None
+    keeper = _Keeper(len(columns[0]) if columns else 0, is_neutral=is_neutral)
+    safe, kept = keeper.safe, keeper.kept
     # Not the built-in `map`, which would end silently if the function raises `StopIteration`.
     try:
         if len(columns) == 1:
-            for value in columns[0]:
-                values.append(function(value))  # noqa: PERF401 - the values before an exception are kept
+            for argument in columns[0]:
+                value = function(argument)
+                values.append(value if type(value) in safe else kept(value, len(values)))
         else:
             for row in zip(*columns, strict=True):
-                values.append(function(*row))  # noqa: PERF401
+                value = function(*row)
+                values.append(value if type(value) in safe else kept(value, len(values)))
     except TaskCancelled:
         raise
     except BaseException as error:
         failure = describe(error)
     if values and type(values[0]) is CoroutineType:
-        return _awaited(function, values, failure)
+        return _awaited(function, values, failure, _Keeper(len(values), is_neutral=is_neutral))
     return _ended(function, values, failure)
 
 
@@ -72,14 +181,18 @@ def _ended(function: Any, values: list[Any], failure: Failure | None) -> Chunk:
     return function.isthmus_chunk(chunk) if "isthmus_chunk" in vars(type(function)) else chunk
 
 
-async def _awaited(function: object, waiting: list[Any], failure: Failure | None) -> Chunk:
+async def _awaited(function: object, waiting: list[Any], failure: Failure | None, keeper: _Keeper) -> Chunk:
     """Await the coroutines, none of which has started."""
     values: list[Any] = []
     waiting.reverse()
     while waiting:
         value = waiting.pop()
         try:
-            values.append(await value if type(value) is CoroutineType else value)
+            if type(value) is CoroutineType:
+                value = await value
+                if type(value) not in keeper.safe:
+                    value = keeper.kept(value, len(values))
+            values.append(value)
         except BaseException as error:
             for other in waiting:
                 if type(other) is CoroutineType:
@@ -94,7 +207,7 @@ def run_neutral_chunk(
     function: Callable[..., Any], packed_columns: Sequence[Sequence[Any]]
 ) -> neutral.Packed:
     """Like `run_chunk`, for a client in another language."""
-    done = run_chunk(function, list(map(columns.unpacked, packed_columns)))
+    done = _run(function, list(map(columns.unpacked, packed_columns)), is_neutral=True)
     if not isinstance(done, tuple):
         from isthmus_bridge.runtime import coroutines
 
