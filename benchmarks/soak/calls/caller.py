@@ -54,7 +54,8 @@ def watch_direct_calls() -> dict[int, str]:
         break_off(line, sequence, may_have_begun=may_have_begun)
         answers[sequence] = "given up"
 
-    Line.receive, Line.break_off = noting_receive, noting_break_off  # type: ignore[method-assign, assignment]
+    watched: Any = Line
+    watched.receive, watched.break_off = noting_receive, noting_break_off
     return answers
 
 
