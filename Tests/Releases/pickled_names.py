@@ -99,7 +99,7 @@ PICKLED = {
     "isthmus_bridge.cached_calls": "CachedFunction Plan cached",
     "isthmus_bridge.cached_plans": "Plan",
     "isthmus_bridge.calls": "convert put",
-    "isthmus_bridge.chunks": "Renewed run_chunk with_cells",
+    "isthmus_bridge.chunks": "run_chunk",
     "isthmus_bridge.classes": "_fill _fill_new _make _make_by_metaclass _make_enum",
     "isthmus_bridge.dependencies": "dependency",
     "isthmus_bridge.errors": "Failure",

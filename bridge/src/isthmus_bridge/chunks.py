@@ -21,10 +21,9 @@ the function returned a value without a neutral form.
 from __future__ import annotations
 
 import contextlib
-import functools
 import pickle
 import sys
-from types import CoroutineType, FunctionType
+from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge import neutral
@@ -34,11 +33,10 @@ from isthmus_bridge.values import columns
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Sequence
-    from types import CellType
 
     Chunk = tuple[list[Any], Failure | None]
 
-__all__ = ["ATOMS", "FailedChunk", "Renewed", "run_chunk", "run_neutral_chunk", "with_cells"]
+__all__ = ["ATOMS", "FailedChunk", "run_chunk", "run_neutral_chunk"]
 
 ATOMS: Final = frozenset({type(None), bool, int, float, complex, str, bytes, range})
 """The built-in types whose values never change, and contain no others."""
@@ -52,38 +50,6 @@ class FailedChunk(neutral.Packed):
     def __init__(self, data: bytes, failure: Failure) -> None:
         super().__init__(data)
         self.failure = failure
-
-
-class Renewed(functools.partial[Any]):
-    """Calls a new copy of a function each time. As a partial, it shows the function to those who look."""
-
-    _data: bytes
-    _buffers: list[Any]
-    _latest: Any = None
-
-    @classmethod
-    def of(cls, function: Callable[..., Any], data: bytes, buffers: list[Any]) -> Renewed:
-        """`data` and `buffers` are a pickle of `function`; see `pickles.apart`."""
-        made = cls(function)
-        made._data, made._buffers = data, buffers
-        return made
-
-    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
-        """Load the function and call it."""
-        function = self._latest = pickle.loads(self._data, buffers=self._buffers)
-        return function(*args, **kwargs)
-
-    def isthmus_chunk(self, chunk: Chunk) -> Chunk:
-        """See `_ended`."""
-        return _ended(self._latest, *chunk)
-
-
-def with_cells(function: FunctionType, cells: tuple[CellType, ...] | None) -> FunctionType:
-    """A function with the same code and globals, but with other cells and without defaults."""
-    made = FunctionType(function.__code__, function.__globals__, function.__name__, None, cells)
-    for name in functools.WRAPPER_ASSIGNMENTS:
-        setattr(made, name, getattr(function, name))
-    return made
 
 
 class _Keeper:

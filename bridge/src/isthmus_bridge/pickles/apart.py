@@ -101,14 +101,10 @@ class Pickler(by_value.Pickler):
             return reference
         if not self.is_shared(value):
             return super().reducer_override(value)
-        reference = self._references[id(value)] = self.reference(value)
-        return reference
-
-    def reference(self, value: Any) -> tuple[Any, ...]:
-        """Put an object into the outer pickle, and return how an inner one gets it."""
         shared = self._buffers.shared
+        reference = self._references[id(value)] = getitem, (self._buffers.marker, len(shared))
         shared.append(value)
-        return getitem, (self._buffers.marker, len(shared) - 1)
+        return reference
 
 
 class Snapshots:

@@ -186,9 +186,6 @@ CHUNK_BYTES_MAX: Final = 1 << 20
 #: A chunk with a larger pickle is halved before it is sent, so that it fits into a small store. Smaller ones
 #: are not, because each half would repeat an element that the chunk contains many times.
 CHUNK_PICKLE_BYTES_MAX: Final = 8 << 20
-#: If the objects bound in a mapped function take this much, they are not copied for each call. They are
-#: probably a model or a table that is only read, and loading them would take longer than a task of its own.
-BOUND_BYTES_COPIED_MAX: Final = 64 << 10
 #: If the tuples of a chunk have more items, it pays to search each distinct tuple only once for mutable ones.
 CHUNK_ITEMS_SEARCHED_MAX: Final = 100_000
 #: A chunk with more results, which are small since it has so many, is freed as a whole. That is faster.

@@ -163,8 +163,7 @@ class View(Calls):
             Results are returned in order. The iterables may be endless: they are read a limited way ahead of
             the results that were taken, partly during this call and partly while results are taken. Elements
             are sent in chunks. The size of the chunks depends on the run time of the elements, or is
-            `chunksize`. Each call gets its own copy of its arguments, and of the objects that are bound in
-            the function unless these take 64 KiB or more; with `chunksize`, each chunk does.
+            `chunksize`. Each call gets its own copy of its arguments; with `chunksize`, each chunk does.
             If a result is not available `timeout` seconds after the call of `map`, the iterator
             raises `TimeoutError`; to limit each call, use the option `timeout`. If `buffersize` is given, at
             most this many elements are read ahead. `progress` shows a progress bar for the results taken

@@ -1,19 +1,18 @@
 """Turns the elements of a `map` into tasks.
 
 Unless the user has chosen the size of the chunks, they must not change any result. So each call gets its own
-copy of its arguments, and of what is bound in the function. Calls with futures or large arguments are sent
-one by one, because the calls of a chunk wait for each other's futures, whose values they share, and which
-must fit into one store together.
+copy of its arguments. Calls with futures or large arguments are sent one by one, because the calls of a chunk
+wait for each other's futures, whose values they share, and which must fit into one store together.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any
 
-from isthmus_bridge.chunks import Renewed, run_chunk
+from isthmus_bridge.chunks import run_chunk
 from isthmus_bridge.runtime.client_features import hooks
 
 from .._base import limits
@@ -29,13 +28,8 @@ from .._ties.values import has_handle, submit_tied
 from ..errors import LimitExceeded, NotSerializable
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions
-from .bound import may_change_itself, renewed
 from .copies import ChunkTooLarge, separated
 from .pace import Chunk, Columns, Pace
-
-
-def _is_copied(function: Any) -> bool:
-    return not getattr(function, "never_chunked", False) and may_change_itself(function)
 
 
 class Sender:
@@ -64,30 +58,17 @@ class Sender:
 
             self._context = pinned()
         name = function_name(function)
-        given = function
         if options.uses_cache() and type(function) is not SwiftFunction:
             function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
         if not isinstance(function, SwiftFunction):
             self._options = with_name(self._options, f"map({name})" if chunked else name)
             self._called = partial(run_chunk, function) if chunked else function
             try:
-                self._number = self._defined(function, is_copied=_is_copied(given))
+                self._number = submitter.define_value(self._called)
             except NotSerializable:
                 if not has_handle(submitter.engine, function):
                     raise
                 self._has_handle = True
-
-    def _defined(self, function: Callable[..., Any], *, is_copied: bool) -> int:
-        """Define the callable of the tasks, and return its number."""
-        if is_copied:
-            # With a `chunksize`, each chunk gets one copy, as in a process pool.
-            is_per_call = self._chunked and not self._pace.fixed
-            copied = renewed(self._engine, function if is_per_call else self._called)
-            # The plain definition fails too, and its error names the part that is to blame.
-            with suppress(NotSerializable, LimitExceeded):
-                if type(copied) is Renewed:
-                    return self._submitter.define_value(partial(run_chunk, copied) if is_per_call else copied)
-        return self._submitter.define_value(self._called)
 
     def send(self, columns: Columns) -> Iterator[Chunk]:
         """Submit these calls in as few chunks as possible, and yield each at once."""
