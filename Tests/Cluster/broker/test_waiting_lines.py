@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import os
 import time
 
 import pytest
-from kit.cluster import DEADLINE_SECONDS, RELEASE
+from kit.cluster import DEADLINE_SECONDS, RELEASE, eventually
 
 import isthmus
 
@@ -87,3 +88,24 @@ def test_a_line_that_stands_still_grows_and_its_tasks_can_be_cancelled(client):
     del futures[100:200]
     client.event("go").set()
     assert values_of(futures) == [*range(100), *range(200, MANY)]
+
+
+@pytest.mark.parametrize(("slots", "callers"), [(2, 1), (2, 8), (6, 1)])
+def test_equal_cached_calls_do_not_reach_the_limit_of_waiting_tasks(cluster, slots, callers):
+    cluster.scheduler()
+    cluster.worker("--waiting-max", "2", slots=slots)
+    begun = cluster.directory / "begun"
+    begun.mkdir()
+
+    def slow():
+        while not isthmus.current().event("over").is_set():
+            time.sleep(0.01)
+        return os.getpid()
+
+    clients = [cluster.client(initializer=lambda: (begun / str(os.getpid())).touch()) for _ in range(callers)]
+    futures = [clients[number % callers].options(cache=True).submit(slow) for number in range(16)]
+    eventually(lambda: len(os.listdir(begun)) > slots, "one call has lent its slot, and all slots are taken")
+    # A call that was refused would end within this time.
+    assert not concurrent.futures.wait(futures, 1.5, concurrent.futures.FIRST_COMPLETED).done
+    clients[0].event("over").set()
+    assert len({future.result(DEADLINE_SECONDS) for future in futures}) == 1

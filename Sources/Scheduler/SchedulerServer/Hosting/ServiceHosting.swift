@@ -15,6 +15,7 @@ final class ServiceHosting: Part {
     let host: ServiceHost
     private let executors: ExecutorService
     private let lines = WaitingLines()
+    private let equalCalls: EqualCalls
     private var wasCalled = false
     private(set) var guests: [SessionID: AsyncStream<ServiceReply>.Continuation] = [:]
     /// For the commits that are not confirmed: their count, and that of the host's entries up to them.
@@ -31,6 +32,7 @@ final class ServiceHosting: Part {
     init(_ basics: Basics, inspector: Inspector, ledger: TaskLedger) {
         tables = basics.tables
         self.ledger = ledger
+        equalCalls = EqualCalls(tables)
         ledger.actors.service.liveOutput = { inspector.output(of: $0)?.pieces ?? [] }
         let (configuration, writer) = (tables.configuration, tables.state.writer)
         executors = ExecutorService(inspector: inspector)
@@ -153,13 +155,20 @@ final class ServiceHosting: Part {
     }
 
     /// A task begins or ends a wait. `client` is the one inside the task.
-    func noteInLine(_ task: TaskHandle, _ attempt: AttemptID, waits: Bool, through client: ClientPeer) {
-        guard core.stopsAtGates(task), core.snapshot(of: task)?.phase == .assigned else { return }
-        guard waits else { return lines.taskGoesOn(task, of: line(of: task), now: now) }
+    /// - Returns: whether it keeps its slot during this wait.
+    func noteInLine(_ task: TaskHandle, _ attempt: AttemptID, waits: Bool, through client: ClientPeer) -> Bool
+    {
+        guard core.stopsAtGates(task), core.snapshot(of: task)?.phase == .assigned else { return false }
+        guard waits else {
+            lines.taskGoesOn(task, of: line(of: task), now: now)
+            equalCalls.taskGoesOn(task)
+            return false
+        }
         let place = host.newestOpenCall(of: client.about.session).flatMap { service, name in
             Limits.linePausePowers[service] == nil ? nil : WaitingLines.Place(service: service, name: name)
         }
         lines.taskWaits(task, attempt: attempt.number, of: line(of: task), at: place, now: now)
+        return equalCalls.keepsSlot(task, attempt: attempt.number, at: place)
     }
 
     private func line(of task: TaskHandle) -> WaitingLines.Key {

@@ -140,10 +140,9 @@ final class ClientRecords: Part {
 
     private func wait(_ attempt: AttemptID, for awaited: UInt64?, flags: UInt8, of client: ClientPeer) {
         guard let task = core.task(attempt.task) else { return }
-        if hosting.isInUse {
-            hosting.noteInLine(task, attempt, waits: flags & Record.goesOn == 0, through: client)
-        }
-        guard flags & Record.goesOn == 0 else { return absorb(.taskResumed(task, attempt: attempt.number)) }
+        let waits = flags & Record.goesOn == 0
+        if hosting.isInUse, hosting.noteInLine(task, attempt, waits: waits, through: client) { return }
+        guard waits else { return absorb(.taskResumed(task, attempt: attempt.number)) }
         // Only executors run the initializers of a session, but those that it has inherited have run there.
         // A task of a batch must not depend on the process of its client.
         let canRunInside =

@@ -181,7 +181,7 @@ final class Joining: Part {
             known: [
                 "slots", "host", "pid", "name", "python", "cloudpickle", "python_executable", "swift",
                 "labels", "gpus", "memory", "life", "backend", "unavailable", "object_memory", "transport",
-                "commands", "hosts", "drives",
+                "commands", "hosts", "drives", "waiting_max",
             ])
         try catalog.placements.checkAvailable(hello)
         try checkUnknown(hello)

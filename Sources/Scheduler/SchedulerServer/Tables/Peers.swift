@@ -20,6 +20,8 @@ struct PeerDescription {
     let drives: String
     /// Whether this backend can start a driver worker.
     let startsDrivers: Bool
+    /// How many tasks of a worker may wait without a slot.
+    let waitingMax: UInt64
     let connectedAt: Instant
 
     /// Whether it runs ordinary tasks itself.
@@ -35,6 +37,7 @@ struct PeerDescription {
         backend = hello.fields["backend"]?.string ?? ""
         drives = hello.fields["drives"]?.string ?? ""
         startsDrivers = hello.fields["starts_drivers"]?.flag == true
+        waitingMax = hello.fields["waiting_max"]?.unsigned ?? UInt64(Limits.waitingAttemptsMax)
         connectedAt = now
     }
 

@@ -43,6 +43,9 @@ extension WorkerLoop {
             Field("hosts", .flag(true)),
             Field("commands", .flag(configuration.commands)),
         ]
+        if configuration.waitingMax != Limits.waitingAttemptsMax {
+            fields.append(Field("waiting_max", .unsigned(UInt64(configuration.waitingMax))))
+        }
         if let engine = configuration.drives {
             fields.append(Field("drives", .string(engine), matters: true))
         }
