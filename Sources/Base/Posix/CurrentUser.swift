@@ -6,6 +6,9 @@ package enum CurrentUser {
     /// The effective user id, which owns the files that this process creates.
     package static var id: UInt32 { geteuid() }
 
+    /// Whether its user namespace maps every id, so that no other user can appear as `nobody`.
+    static var seesAllUsers: Bool { KernelFile("/proc/self/uid_map").words == ["0", "0", "4294967295"] }
+
     /// Whether this process belongs to the group.
     static func isIn(group: gid_t) -> Bool { cposix_is_in_group(group) != 0 }
 

@@ -82,7 +82,7 @@ extension FileDescriptor {
         // All users that a user namespace does not map appear under this id.
         let unmapped: UInt32 = 65_534
         let user = try peer().user
-        guard user == CurrentUser.id, user != unmapped else {
+        guard user == CurrentUser.id, user != unmapped || CurrentUser.seesAllUsers else {
             throw PosixError("talking to user \(user)", code: EPERM)
         }
     }

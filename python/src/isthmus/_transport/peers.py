@@ -14,6 +14,12 @@ _UNMAPPED_USER: Final = 65534
 _PEER_CREDENTIALS: Final[int] = getattr(socket, "SO_PEERCRED", 0)
 
 
+def _sees_all_users() -> bool:
+    """Whether this user namespace maps every id, so that no other user can appear as `nobody`."""
+    with open("/proc/self/uid_map", "rb") as ranges:
+        return ranges.read().split() == [b"0", b"0", b"4294967295"]
+
+
 def connect_to_own(address: str | bytes, kind: int) -> socket.socket:
     """A socket that does not block. Raises `OSError` unless a process of this user listens there."""
     if not _PEER_CREDENTIALS:
@@ -24,7 +30,7 @@ def connect_to_own(address: str | bytes, kind: int) -> socket.socket:
         made.connect(address)
         credentials = made.getsockopt(socket.SOL_SOCKET, _PEER_CREDENTIALS, _CREDENTIALS.size)
         user = _CREDENTIALS.unpack(credentials)[1]
-        if user != os.geteuid() or user == _UNMAPPED_USER:
+        if user != os.geteuid() or (user == _UNMAPPED_USER and not _sees_all_users()):
             raise PermissionError(f"the node belongs to the user {user}")
     except BaseException:
         made.close()
