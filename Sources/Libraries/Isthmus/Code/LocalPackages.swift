@@ -47,6 +47,18 @@ enum LocalPackages {
         return (shortOptions[String(found.1)] ?? String(found.1), trimmed(found.2, of: "\"'"))
     }
 
+    /// All options of a line. A location that `exists` needs no quotes. The worker refuses what is wrong.
+    static func options(in line: String, exists: (String) -> Bool) -> [(name: String, value: String)] {
+        let whole = option(in: line)
+        guard !whole.name.isEmpty, whole.name != "--editable", !exists(whole.value) else { return [whole] }
+        // A quoted text, an escaped character, or the space before an option.
+        let boundary = #/[\s=](?:"[^"]*"|'[^']*')|\\.|(\s+)(?=--[a-z]|-[a-zA-Z])/#
+        let parts = line.replacing(boundary) { $0.1 == nil ? $0.0 : "\n" }.split(separator: "\n")
+        return parts.map { option(in: String($0)) }.map { name, value in
+            (name, exists(value) ? value : value.replacing("\\ ", with: " "))
+        }
+    }
+
     /// The part that is a path or a URL; empty if it has none.
     static func location(in requirement: String) -> String {
         let pattern =

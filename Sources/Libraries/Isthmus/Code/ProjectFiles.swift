@@ -85,7 +85,12 @@ struct ProjectFiles {
 
     /// Those of a requirements file in this folder, or else of `packages`.
     mutating func add(lines: [String], in base: String? = nil) throws(IsthmusError) {
-        for (option, value) in lines.map(Local.option) {
+        func exists(_ location: String) -> Bool {
+            guard let path = Local.path(of: location) else { return false }
+            let folders = [base, FileManager.default.currentDirectoryPath].compactMap { $0 }
+            return folders.contains { FileManager.default.fileExists(atPath: Local.absolute(path, in: $0)) }
+        }
+        for (option, value) in lines.flatMap({ Local.options(in: $0, exists: exists) }) {
             if option == "--requirement" || option == "--constraint" {
                 if let file = path(value, in: base), texts[file] == nil { try addRequirements(file) }
             } else if Self.indexes.contains(String(option.dropFirst(2))) {

@@ -76,6 +76,7 @@ import Testing
         let cases: [([String], [String])] = [
             ([], [folder + "/w/apps/s"]), ([folder + "/w/all.txt", "--refresh"], []),
             (["# one", "", "small @ file://\(folder)/%73mall-1-py3-none-any.whl ; os_name != 'nt' # x"], []),
+            (["--no-index --find-links '\(folder)/w/libs/a b'  -f \(folder)", "small==1"], []),
         ]
         for (packages, project) in cases {
             let client = try await Client(
