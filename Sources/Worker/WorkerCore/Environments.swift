@@ -1,8 +1,8 @@
-// Attempts that need a Python with other packages than the worker's.
+// Attempts that need a Python with other variables, code or packages than the worker's.
 //
 // A process is started in one environment, and keeps it. If no idle slot has a process of the environment
 // that the next attempt needs, one of them exchanges its executor. The previous one is not ended, but stays
-// without a slot for a while. So clients with different packages take turns without a start for each task.
+// without a slot for a while. So clients with different settings take turns without a start for each task.
 
 import TaskModel
 
@@ -13,7 +13,7 @@ extension Limits {
     static func exchangedExecutorsMax(slots: Int) -> Int { max(8, 2 * slots) }
 }
 
-/// The server's number for a set of Python packages. It is never used again for another one.
+/// The server's number for such a set of settings. It is never used again for another one.
 package struct EnvironmentID: Hashable, Sendable, BitwiseCopyable {
     /// The worker's own environment.
     package static var own: EnvironmentID { EnvironmentID(rawValue: 0) }
@@ -41,6 +41,7 @@ extension WorkerStateMachine {
 
     /// Gives the idle slots processes, ready or not, of the environments that the next attempts need.
     mutating func provideEnvironments(now: Instant, into actions: inout [Action]) {
+        guard lacksEnvironment else { return }
         var idle = slots.filter { $0.pipeline.isEmpty && !$0.isAside }.compactMap { $0.executor(.python) }
         var (lacking, index) = ([EnvironmentID](), queues[.python].head)
         while index != .none, lacking.count < idle.count {
@@ -60,6 +61,17 @@ extension WorkerStateMachine {
             executors[previous.int].surplusUntil = now + Limits.exchangedExecutorKept
         }
         if !lacking.isEmpty { limitExchanged(into: &actions) }
+    }
+
+    /// Mostly false, and then found out without an allocation.
+    private var lacksEnvironment: Bool {
+        var index = queues[.python].head
+        for slot in slots where index != .none && slot.pipeline.isEmpty && !slot.isAside {
+            guard let executor = slot.executor(.python) else { continue }
+            if executors[executor.int].environment != attempts[index].affinity.environment { return true }
+            index = attempts[index].next
+        }
+        return false
     }
 
     private var placesWithoutSlot: [Int] {

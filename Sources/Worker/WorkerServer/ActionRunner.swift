@@ -65,14 +65,13 @@ extension WorkerLoop {
         definitions.started(executor)
         do {
             try executors.start(
-                executor, core.kind(of: executor), in: environment, at: packages.folder(of: environment),
-                worker: link.session, poller, now: now)
+                executor, core.kind(of: executor), in: environment, worker: link.session, poller, now: now
+            ) { commandLine($0, in: environment) }
         } catch {
             logger.error("an executor cannot be started", metadata: ["why": "\(error)"])
             let why = "no executor can be started: \(error)"
             executors.noteStartError(why, of: executor)
-            packages.executorFailedToStart(in: environment, why, poller, now: now)
-            tendPackages()
+            executorFailedToStart(in: environment, why)
             absorb(.executorDied(executor))
             if case .warming = stage, core.failures(of: executor) >= Limits.executorStartFailuresMax {
                 failure = WorkerError("No executor can be started: \(error)")
@@ -92,7 +91,9 @@ extension WorkerLoop {
                 body.text(list)
             }
         }
-        definitions.writeNeeds(of: payload.function, to: process, isActorCall: core.isActorCall(handle))
+        definitions.writeNeeds(
+            of: payload.function, to: process, isActorCall: core.isActorCall(handle),
+            folder: environments.folder(of: process.environment))
         payload.write(to: &process.output, isBatched: core.isBatched(handle))
     }
 

@@ -70,6 +70,7 @@ package final class WorkerLoop {
     let selfWatch: SelfWatch
     let parts: RunningParts
     let packages: PackageEnvironments
+    let environments: SessionEnvironments
     var now = MonotonicClock.now
 
     init(
@@ -98,6 +99,7 @@ package final class WorkerLoop {
         selfWatch = SelfWatch(configuration, logger: logger)
         parts = RunningParts(configuration.parts, mailbox: mailbox)
         packages = PackageEnvironments(configuration, link: link, logger: logger)
+        environments = SessionEnvironments(workerName: configuration.name, logger: logger)
         core = WorkerStateMachine(simulation?.shape ?? configuration.shape)
         definitions = KeptDefinitions(executors: core.executorCount)
         do {
@@ -119,6 +121,7 @@ package final class WorkerLoop {
     func run() throws(WorkerError) {
         defer {
             executors.killAll()
+            environments.folders.removeAll()
             parts.stop()
             mailbox?.close()
         }
@@ -222,10 +225,7 @@ package final class WorkerLoop {
         restartWhenDue()
         for event in executors.enforceLimits(core, now: now) { absorb(event) }
         if now >= packages.wakeUp {
-            let unused = packages.endUnused(now: now)
-            for process in executors.living where unused.contains(process.environment) {
-                absorb(.executorOutdated(process.index))
-            }
+            replaceExecutors(of: Set(packages.endUnused(now: now).flatMap(environments.environments)))
         }
         if now >= selfWatch.stacks.wakeUp { selfWatch.stacks.advance(now: now, link: link, find: process) }
         if link.takeDueReport(every: configuration.reportInterval, now: now) { report() }

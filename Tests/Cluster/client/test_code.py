@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import functools
 import importlib
 import os
+import pickle
 import sys
 import warnings
 from pathlib import Path
@@ -13,6 +13,7 @@ import pytest
 from kit.cluster import Cluster, eventually, is_alive
 
 import isthmus
+from isthmus._code.shipment import Shipment
 from isthmus_bridge.shipping import folders
 from isthmus_bridge.shipping.limits import UNUSED_FOLDERS_MAX
 
@@ -38,7 +39,7 @@ def nested(depth):
 
 @pytest.fixture(scope="module")
 def standing(tmp_path_factory):
-    """One slot, so that all clients meet in one executor. Its worker can import from `installed`."""
+    """One slot, so that all clients take turns in it. Its worker can import from `installed`."""
     folder = tmp_path_factory.mktemp("code")
     (folder / "installed").mkdir()
     environment = {"ISTHMUS_CODE_DIR": str(folder / "kept"), "PYTHONPATH": str(folder / "installed")}
@@ -78,7 +79,7 @@ def load(monkeypatch):
         del sys.modules[name]
 
 
-def test_each_client_has_its_own_version_in_one_process(standing, tmp_path):
+def test_each_client_has_its_own_version_on_one_slot(standing, tmp_path):
     def nested():
         return importlib.import_module("shop").nested(2)
 
@@ -89,7 +90,7 @@ def test_each_client_has_its_own_version_in_one_process(standing, tmp_path):
         standing.client(py_modules=paths[0], env={"SHOP": "a"}) as first,
         standing.client(py_modules=paths[1]) as second,
     ):
-        assert len({value(client, "os.getpid()") for client in (plain, first, second)}) == 1
+        assert len({value(client, "os.getpid()") for client in (plain, first, second) * 2}) == 3
         for count in (1, 2):
             versions = [value(client, "m('shadowed').VERSION") for client in (plain, first, second)]
             assert versions == ["installed", "a", "b"]
@@ -118,10 +119,11 @@ def test_a_working_dir_is_unpacked_once_without_clutter(standing, tmp_path):
         assert value(client, "m('space.inner.shop').VERSION, os.popen('./run').read()") == ("w", "w\n")
         folder, inode = value(client, "os.getcwd(), os.stat('data.bin').st_ino")
         assert value(plain, f"os.getcwd() != {folder!r} and 'space' not in m('sys').modules")
-    Path(folder, "run").unlink()
     with standing.client(working_dir=tmp_path) as again:
         assert value(again, "os.getcwd(), os.stat('data.bin').st_ino") == (folder, inode)
-        assert value(again, "os.path.exists('run')")
+        Path(folder, "run").unlink()
+        again.restart_executors()
+        assert value(again, "os.getcwd(), os.path.exists('run')") == (folder, True)
 
 
 def test_a_restart_ships_edits_and_the_initializer_sees_only_them(standing, tmp_path, load):
@@ -233,16 +235,17 @@ def test_too_much_is_refused_and_changes_nothing(standing, tmp_path):
         assert value(client, "os.listdir()") == ["shop.py"]
 
 
-def test_the_first_format_of_a_setup_is_still_read(standing):
+def test_the_first_format_of_a_setup_is_still_read(standing, monkeypatch):
     """Journals contain such arguments."""
     stored = {
         "files": {"py_modules/shop.py": b"VERSION = 1", "working_dir/run": b""},
         "executable": ["working_dir/run"], "removed": [], "has_working_dir": True, "env": {"SHOP": "a"},
         "max_tasks": 9, "restart": 1, "inherited": [[7, 1]],
     }  # fmt: skip
-    setup = functools.partial(importlib.import_module("isthmus_bridge.shipping.sessions").set_up, **stored)
-    with standing.client(initializer=setup, initargs=("isthmus-code/1",)) as client:
-        assert value(client, "m('shop').VERSION, os.environ['SHOP'], os.listdir()") == (1, "a", ["run"])
+    monkeypatch.setattr(Shipment, "for_job", lambda *_, **__: pickle.dumps((("isthmus-code/1",), stored), 5))
+    with standing.client() as client:
+        job = client.enqueue(lambda: (__import__("shop").VERSION, os.environ["SHOP"], os.listdir()))
+        assert job.result(30) == (1, "a", ["run"])
 
 
 def test_the_store_is_private_and_bounded(tmp_path, monkeypatch):

@@ -49,11 +49,20 @@ def test_packages_are_inherited(plain):
 
 
 def test_the_inherited_code_ends_with_its_client(plain):
-    kept = "any('MARK' in one.env for one in __import__('sys').modules[NAME].tenants.by_session.values())"
-    kept = kept.replace("NAME", "'isthmus_bridge.shipping.sessions'")
-    with isthmus.Client(plain.address, env={"MARK": "1"}) as client:
-        assert below(client, f"str({kept})", depth=1) == "True"
-    eventually(lambda: below(plain, f"str({kept})") == "False", "the session of the function has ended")
+    sessions = "str(len(__import__('sys').modules['isthmus_bridge.shipping.sessions'].tenants.by_session))"
+    with isthmus.Client(plain.address, env={"MARK": "1"}) as staying:
+        with isthmus.Client(plain.address, env={"MARK": "1"}) as client:
+            assert int(below(client, sessions, depth=1)) > 0
+        eventually(
+            lambda: staying.submit(eval, sessions, {}).result(DEADLINE_SECONDS) == "1",
+            "the session of the function has ended",
+        )
+
+
+def test_the_tasks_of_a_function_join_the_folder_of_its_client(plain, tmp_path):
+    with isthmus.Client(plain.address, working_dir=tmp_path) as client:
+        client.submit(os.mkdir, "made").result(DEADLINE_SECONDS)
+        assert below(client, "str(__import__('os').listdir())") == "['made']"
 
 
 def test_a_variable_that_swift_cannot_hold_is_reported(plain):

@@ -6,7 +6,7 @@ relevant values inside Python are compared. Only if something has changed is the
 restored.
 
 Changes made by a session's initializer are intended for the session's tasks, so they become the session's
-baseline. Some changes made by an import join the baselines of all sessions that have the module.
+baseline. Some changes made by an import join the baselines of all sessions.
 """
 
 from __future__ import annotations
@@ -123,6 +123,7 @@ class Keeper:
         self._aside: list[Baseline] = []
         """The baseline and the state of each task inside which another one runs."""
         _keepers.append(self)
+        tenants.for_all_tasks = self.rebase
         import_changes.install(_isthmus.running)
         _limit_recursion()
         _isthmus.watch_state()
@@ -188,14 +189,7 @@ class Keeper:
     def _begin_task(self, tenant: Tenant | None) -> None:
         if self._is_used_up:
             _retire(_USED_UP)
-        if tenant is None:
-            return
-        if tenant.is_outdated:
-            _retire("a client has restarted its executors")
-        if not tenant.is_settled:
-            tenants.settle_late(tenant)
-            self.end_setup(tenant.session)
-        if tenant.tasks_left is not None:
+        if tenant is not None and tenant.tasks_left is not None:
             tenant.tasks_left -= 1
             if tenant.tasks_left <= 0:
                 self._is_used_up = True
@@ -289,14 +283,7 @@ class Keeper:
     def _keep_imports(self) -> None:
         while import_changes.pending:
             change = import_changes.pending.popleft()
-            bases = [self._default, self.current, *self.sessions.values()]
-            version = tenants.current.version if tenants.current else None
-            if version is not None and version.has(change.module):
-                version.changes.append(change)
-                users = {one.session for one in tenants.by_session.values() if one.version is version}
-                bases = [base for session, base in self.sessions.items() if session in users]
-            if self._aside:
-                bases += self.current, *self._aside
+            bases = [self._default, self.current, *self.sessions.values(), *self._aside]
             self._renew({id(base): _changed(base, change) for base in bases})
 
     def _renew(self, renewals: dict[int, Baseline]) -> None:

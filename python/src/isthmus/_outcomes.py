@@ -281,7 +281,7 @@ def initializer_words(detail: str) -> str:
     """The message for a failed initializer. An executor sends a complete sentence, the scheduler does not."""
     if detail.endswith("'packages_need_a_newer_worker'"):
         return f"the packages cannot be installed by a worker of an earlier release: upgrade it ({detail})"
-    if detail.startswith(("the initializer", "the packages")):
+    if detail.startswith(("the initializer", "the packages", "no executor")):
         return detail
     return f"the initializer failed: {detail or 'no details'}"
 

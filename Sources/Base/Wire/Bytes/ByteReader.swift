@@ -101,4 +101,12 @@ extension RawSpan {
     package func copied(_ range: Range<Int>) -> [UInt8] {
         unsafe extracting(range).withUnsafeBytes { unsafe Array($0) }
     }
+
+    /// A hash of all bytes, which is valid only within this process.
+    package var contentHash: Int {
+        var hasher = Hasher()
+        // The pointer does not outlive the span.
+        unsafe withUnsafeBytes { unsafe hasher.combine(bytes: $0) }
+        return hasher.finalize()
+    }
 }

@@ -17,7 +17,8 @@ extension Limits {
 final class Shipment: Sendable {
     private struct State {
         var files: [String: CodeFiles.File] = [:]
-        /// The restarts of other sessions that count for this one too, as pairs of session and number.
+        /// The sessions from which this one descends, each with the number of its restarts. These count for
+        /// this one too, and it shares their folders.
         var inherited: [[UInt64]] = []
         var session: UInt64 = 0
         var restarts = 0
@@ -47,8 +48,9 @@ final class Shipment: Sendable {
     convenience init() { self.init(CodeFiles(), [:], nil, State()) }
 
     /// That of the client inside a task.
-    convenience init(_ code: InheritedCode) {
-        let restarts = code.restarts.sorted { $0.key < $1.key }.map { [$0.key, $0.value] }
+    convenience init(_ code: InheritedCode, of session: SessionID) {
+        let own = code.files.isEmpty && !code.hasWorkingDirectory ? [:] : [session.rawValue: UInt64(0)]
+        let restarts = code.restarts.merging(own, uniquingKeysWith: max).map { [$0.key, $0.value] }
         self.init(
             CodeFiles(inherited: code), code.environment, nil, State(files: code.files, inherited: restarts),
             packages: code.packages)
@@ -82,7 +84,8 @@ final class Shipment: Sendable {
     /// The present state, so that a detached client has what its parent has now.
     func forNewSession() -> Shipment {
         let old = state.withLock { $0 }
-        let own = old.restarts > 0 ? [[old.session, UInt64(old.restarts)]] : []
+        let hasFolder = !old.files.isEmpty || sources.hasWorkingDirectory
+        let own = old.restarts > 0 || hasFolder ? [[old.session, UInt64(old.restarts)]] : []
         return Shipment(
             sources, environment, maxTasks, State(files: old.files, inherited: old.inherited + own),
             packages: packages)
@@ -104,8 +107,10 @@ final class Shipment: Sendable {
 
     /// The arguments of the one setup of a job, which has what this session has now; nil if it needs none.
     func forJob(withFiles: Bool) throws(IsthmusError) -> [UInt8]? {
-        let copy = forNewSession()
-        return try firstSetup(copy.state.withLock { $0 }, withFiles: withFiles)?.arguments.encoding.joined()
+        var now = forNewSession().state.withLock { $0 }
+        // Equal jobs of different clients have equal arguments.
+        now.inherited.removeAll { $0[1] == 0 }
+        return try firstSetup(now, withFiles: withFiles)?.arguments.encoding.joined()
     }
 
     /// The same with its digest. It is made once for each restart, because each `enqueue` asks for it.

@@ -54,7 +54,7 @@ enum ClientsOfTasks {
             }
             let entry = Entry(
                 code: code, maker: code == InheritedCode() ? nil : session,
-                opening: Task { try await open(code) })
+                opening: Task { try await open(code, of: session) })
             entries.append(entry)
             return (entry, entries.filter { $0.maker != nil }.dropLast(Limits.taskClientsWithCodeMax).last)
         }
@@ -88,7 +88,7 @@ enum ClientsOfTasks {
         }
     }
 
-    private static func open(_ code: InheritedCode) async throws -> Client {
+    private static func open(_ code: InheritedCode, of session: SessionID) async throws -> Client {
         guard let address = environmentVariable("ISTHMUS_SCHEDULER") else {
             throw IsthmusError.connection("the worker of this task does not say where its scheduler is")
         }
@@ -101,7 +101,8 @@ enum ClientsOfTasks {
                 """, metadata: ["why": "\(problem)"])
         }
         return try await Client(
-            ClientSettings(address: address, name: "task", purpose: .tasks, shipment: Shipment(code)),
+            ClientSettings(
+                address: address, name: "task", purpose: .tasks, shipment: Shipment(code, of: session)),
             cluster: nil)
     }
 }

@@ -2,7 +2,7 @@
 /// core of the machine, in every executor.
 enum NativeThreads {
     /// Other libraries also use this variable if their own is not set.
-    private static let general = "OMP_NUM_THREADS"
+    static let general = "OMP_NUM_THREADS"
 
     /// The same variables that joblib sets for its processes.
     private static let others = [

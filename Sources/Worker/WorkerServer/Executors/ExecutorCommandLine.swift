@@ -5,6 +5,8 @@ import TaskModel
 struct ExecutorCommandLine: Sendable {
     let arguments: [String]
     let environment: [String]
+    /// The variables among these that the worker has chosen for native libraries.
+    var threadLimits: [String] = []
 
     /// The variable that tells tasks the address of the scheduler.
     static let schedulerVariable = "ISTHMUS_SCHEDULER"
@@ -35,7 +37,8 @@ struct ExecutorCommandLine: Sendable {
         }
         environment = adding(environment)
         let cpusPerSlot = max(1, (configuration.resources["cpu"] ?? 0) / 1_000 / UInt64(configuration.slots))
-        environment += NativeThreads.variables(beside: environment, cpus: cpusPerSlot)
+        let threadLimits = NativeThreads.variables(beside: environment, cpus: cpusPerSlot)
+        environment += threadLimits
         if let ports = configuration.gangPorts {
             let head = "ISTHMUS_GANG_PORTS="
             environment = environment.filter { !$0.hasPrefix(head) } + [head + ports]
@@ -55,7 +58,8 @@ struct ExecutorCommandLine: Sendable {
                     try PythonEnvironment.probe(python).library
                 }
             commandLines[.python] = ExecutorCommandLine(
-                arguments: executor + ["--python", python, "--library", library], environment: environment)
+                arguments: executor + ["--python", python, "--library", library], environment: environment,
+                threadLimits: threadLimits)
         }
         if let swift = configuration.swift {
             guard isExecutable(swift) else {
@@ -69,5 +73,12 @@ struct ExecutorCommandLine: Sendable {
                 arguments: executor + ["--commands"], environment: environment)
         }
         return commandLines
+    }
+
+    func changing(_ variables: [String: String]) -> ExecutorCommandLine {
+        let others = environment.filter { variables[String($0.prefix { $0 != "=" })] == nil }
+        return ExecutorCommandLine(
+            arguments: arguments, environment: others + variables.map { "\($0)=\($1)" },
+            threadLimits: threadLimits)
     }
 }

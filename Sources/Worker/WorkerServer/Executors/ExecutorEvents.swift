@@ -54,7 +54,7 @@ extension WorkerLoop {
             try take(try DebugMessage(decoding: message.bytes), from: process)
         case .ready:
             guard executors.noteReady(process, try fields(record, of: process), now: now) else { return }
-            packages.executorReady(process)
+            executorReady(in: process.environment)
             absorb(.executorReady(process.index))
         case .report:
             let fields = try fields(record, of: process)
@@ -142,9 +142,9 @@ extension WorkerLoop {
             absorb(.executorWasIdle(process.index))
         }
         absorb(.executorDied(process.index))
-        if process.fields.isEmpty, process.environment != .own {
-            packages.executorFailedToStart(in: process.environment, process.startFailure, poller, now: now)
-            tendPackages()
+        if process.environment != .own {
+            if process.fields.isEmpty { executorFailedToStart(in: process.environment, process.startFailure) }
+            environments.removeUnused(besides: executors.living)
         }
         // Before the worker has joined, an executor that reports a fatal error or fails repeatedly ends the
         // worker. Whoever started the worker then sees the error.

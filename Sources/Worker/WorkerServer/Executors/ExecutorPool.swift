@@ -70,17 +70,17 @@ final class ExecutorPool {
         commandLines = try ExecutorCommandLine.all(configuration) { access.adding(to: adding($0)) }
     }
 
-    /// - Parameter folder: that of the environment, unless it is the worker's own.
+    /// - Parameter adapt: turns the command line for the worker's own environment into that for this one.
     func start(
-        _ executor: ExecutorIndex, _ kind: ExecutorKind, in environment: EnvironmentID, at folder: String?,
-        worker: SessionID, _ poller: borrowing Poller, now: Instant
+        _ executor: ExecutorIndex, _ kind: ExecutorKind, in environment: EnvironmentID, worker: SessionID,
+        _ poller: borrowing Poller, now: Instant, adapt: (ExecutorCommandLine) -> ExecutorCommandLine
     ) throws(PosixError) {
         generations &+= 1
         while processes.count <= executor.int { processes.append(nil) }
         processes[executor.int] = nil
         let child: any ExecutorChild
         if let usual = commandLines[kind] {
-            child = try SystemChild(folder.map(usual.inEnvironment) ?? usual, generation: generations)
+            child = try SystemChild(adapt(usual), generation: generations)
         } else if let simulation {
             child = simulation.startExecutor(executor, kind)
         } else {

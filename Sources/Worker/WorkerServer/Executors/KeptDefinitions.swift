@@ -9,6 +9,8 @@ struct KeptRecord {
     let bytes: [UInt8]
     /// Whether it is from an earlier scheduler, and the present one has not sent it yet.
     fileprivate var isExpectedAgain = false
+    /// If it is a `CodeSetup`: the environment that its session has after it.
+    var environment: EnvironmentID?
     private let frame: ReceivedFrame?
     private let firstAttachment: Int
     private let attachments: Int
@@ -34,6 +36,15 @@ struct KeptRecord {
         guard let frame else { return }
         for attachment in 0..<attachments {
             output.attach(frame.share(part: 1 + firstAttachment + attachment))
+        }
+    }
+
+    /// Writes a setup with the session and the function of this one, and other arguments.
+    fileprivate func write(calledWith arguments: NeutralValue, to process: ExecutorProcess) {
+        guard let encoded = try? arguments.encoded() else { preconditionFailure("texts have a neutral form") }
+        process.write(.workerSetup) { body in
+            body.raw(Array(bytes[8..<24]))
+            body.inlinePayload(.neutral, encoded)
         }
     }
 }
@@ -74,17 +85,23 @@ struct KeptDefinitions: ~Copyable {
         functions[Int(row)] = record
     }
 
-    /// Returns false if this initializer repeats one that is kept.
-    mutating func addSetup(_ setup: KeptRecord, calling function: FunctionRow, to row: SessionRow) -> Bool {
+    /// Whether this initializer is one that is kept, and that a new scheduler has now sent again.
+    mutating func repeats(_ setup: KeptRecord, of row: SessionRow) -> Bool {
+        guard row < setups.count,
+            let number = setups[Int(row)].firstIndex(where: { $0.isExpectedAgain && $0.bytes == setup.bytes })
+        else { return false }
+        setups[Int(row)][number].isExpectedAgain = false
+        return true
+    }
+
+    mutating func addSetup(_ setup: KeptRecord, calling function: FunctionRow, to row: SessionRow) {
         while row >= setups.count { setups.append([]) }
-        if let number = setups[Int(row)].firstIndex(where: { $0.isExpectedAgain && $0.bytes == setup.bytes })
-        {
-            setups[Int(row)][number].isExpectedAgain = false
-            return false
-        }
         rows.addSetup(calling: function, session: row)
         setups[Int(row)].append(setup)
-        return true
+    }
+
+    func bringsCode(_ row: FunctionRow) -> Bool {
+        row < functions.count && functions[Int(row)]?.definesCodeSetup == true
     }
 
     /// A new scheduler sends the initializers again, and executors must not run them again.
@@ -95,22 +112,45 @@ struct KeptDefinitions: ~Copyable {
     }
 
     /// Writes what an executor lacks for an attempt that calls this function.
+    /// - Parameter folder: that of the process for shipped files.
     mutating func writeNeeds(
-        of function: FunctionRow, to process: ExecutorProcess, isActorCall: @autoclosure () -> Bool
+        of function: FunctionRow, to process: ExecutorProcess, isActorCall: @autoclosure () -> Bool,
+        folder: @autoclosure () -> String
     ) {
         rows.needs(of: function, at: process.index, into: &needs)
+        if needs.isEmpty { return }
+        var (row, numbers) = (SessionRow?.none, [Int]())
         for need in needs {
             switch need {
             case .function(let row):
                 if row < functions.count { functions[Int(row)]?.write(to: &process.output) }
             case .setup(let session, let number):
                 // The initializers of an actor's callers must not change its process.
-                if !isActorCall(), isWanted(rows.function(ofSetup: number, in: session), by: process.kind) {
-                    setups[Int(session)][number].write(to: &process.output)
-                }
+                guard !isActorCall(), isWanted(rows.function(ofSetup: number, in: session), by: process.kind)
+                else { continue }
+                row = session
+                numbers.append(number)
             }
         }
         needs.removeAll(keepingCapacity: true)
+        if let row { Self.write(numbers, of: setups[Int(row)], to: process, folder: folder) }
+    }
+
+    /// A Python executor gets the code first, so that no initializer imports an earlier version. An attempt
+    /// from before a restart runs in the earlier environment, which must not get the later files.
+    private static func write(
+        _ numbers: [Int], of setups: [KeptRecord], to process: ExecutorProcess, folder: () -> String
+    ) {
+        let isPython = process.kind == .python
+        let last = setups.lastIndex { $0.environment == process.environment } ?? .max
+        let code = numbers.filter { isPython && setups[$0].environment != nil && $0 <= last }
+        for number in code { setups[number].write(to: &process.output) }
+        if let number = code.last {
+            setups[number].write(calledWith: CodeSetup.completion(folder: folder()), to: process)
+        }
+        for number in numbers where !isPython || setups[number].environment == nil {
+            setups[number].write(to: &process.output)
+        }
     }
 
     /// Whether executors of this kind get the setups with this function. Function 0 is always a Python

@@ -56,7 +56,7 @@ extension ExecutorCommandLine {
             // What the worker has there must not hide the versions that were asked for.
             "ISTHMUS_PATH_LAST": environmentVariable("PYTHONPATH") ?? "",
         ]
-        let others = environment.filter { changes[String($0.prefix { $0 != "=" })] == nil }
-        return ExecutorCommandLine(arguments: arguments, environment: others + changes.map { "\($0)=\($1)" })
+        return ExecutorCommandLine(arguments: arguments, environment: environment, threadLimits: threadLimits)
+            .changing(changes)
     }
 }

@@ -26,8 +26,8 @@ final class PackageEnvironments {
     enum Output {
         /// Its wait is over: ask `clear` again.
         case settled(AssignedAttempt)
-        /// Retract the core's attempts of this environment. They come back by way of the scheduler.
-        case setBack(EnvironmentID)
+        /// Retract the core's attempts that need this request. They come back by way of the scheduler.
+        case setBack([UInt8])
     }
 
     private enum State {
@@ -38,7 +38,6 @@ final class PackageEnvironments {
     }
 
     private final class Environment {
-        let id: EnvironmentID
         let request: [UInt8]
         var state = State.unbuilt
         var keeper: EnvironmentKeeper?
@@ -51,17 +50,13 @@ final class PackageEnvironments {
         var setbacks = 0
         var endsAt = Instant.distantFuture
 
-        init(_ id: EnvironmentID, _ request: [UInt8]) {
-            self.id = id
-            self.request = request
-        }
+        init(_ request: [UInt8]) { self.request = request }
     }
 
     /// Whether this scheduler has asked for progress. An older one may not even know the record.
     private var isWatched = false
     private(set) var wakeUp = Instant.distantFuture
     private var all: [Environment] = []
-    private var lastID = EnvironmentID.own
     private var outputs: [Output] = []
     private let configuration: WorkerConfiguration
     private let link: SchedulerLink
@@ -71,19 +66,15 @@ final class PackageEnvironments {
         (self.configuration, self.link, self.logger) = (configuration, link, logger)
     }
 
-    var isInUse: Bool { !all.isEmpty }
-
     func takeOutputs() -> [Output] { exchange(&outputs, with: []) }
     func reportProgress(_ isWanted: Bool) { isWatched = isWanted }
 
     // MARK: Sessions
 
-    /// Notes what a session asks for, if this setup has packages.
-    func take(setup record: Record, of frame: ReceivedFrame, session: SessionID, row: SessionRow)
-        throws(WireError)
-    {
-        guard let request = try Self.request(in: record, of: frame) else { return }
+    /// Notes what a session asks for.
+    func add(_ session: SessionID, row: SessionRow, to request: [UInt8]) {
         let environment = all.first { $0.request == request } ?? add(request)
+        guard environment.sessions[row] == nil else { return }
         environment.sessions[row] = session
         environment.endsAt = .distantFuture
         // Whoever tries again may have mended the cause.
@@ -92,30 +83,9 @@ final class PackageEnvironments {
     }
 
     private func add(_ request: [UInt8]) -> Environment {
-        lastID = lastID.next
-        let environment = Environment(lastID, request)
+        let environment = Environment(request)
         all.append(environment)
         return environment
-    }
-
-    /// It is a line in the first argument, a text whose bytes are in one piece in both codecs.
-    private static func request(in record: Record, of frame: ReceivedFrame) throws(WireError) -> [UInt8]? {
-        let payload = try frame.withBytes(of: 0) { (bytes) throws(WireError) in
-            var reader = ByteReader(bytes, at: record.bodyStart)
-            try reader.skip(16, "session and function")
-            return try reader.payload()
-        }
-        let isAttached = payload.form == .attached && record.attachments > 0
-        return frame.withBytes(of: isAttached ? 1 + record.firstAttachment : 0) { bytes -> [UInt8]? in
-            let start = isAttached ? 0 : payload.inlineStart
-            let whole = start..<(isAttached ? bytes.byteCount : start + payload.inlineCount)
-            let (head, mark) = (bytes.copied(whole.prefix(64)), Array("isthmus-code/1 packages ".utf8))
-            guard let place = head.indices.first(where: { head[$0...].starts(with: mark) }) else {
-                return nil
-            }
-            return Array(
-                bytes.copied(whole.dropFirst(place + mark.count)).prefix { $0 != UInt8(ascii: "\n") })
-        }
     }
 
     func sessionGone(_ row: SessionRow, now: Instant) {
@@ -128,26 +98,25 @@ final class PackageEnvironments {
         }
     }
 
-    /// Ends the builds that nobody needs, and returns the environments whose executors have to end too.
-    func endUnused(now: Instant) -> [EnvironmentID] {
-        let unused = all.filter { $0.endsAt <= now }.map(\.id)
-        all.removeAll { unused.contains($0.id) }
+    /// Ends the builds that nobody needs, and returns the requests whose executors have to end too.
+    func endUnused(now: Instant) -> [[UInt8]] {
+        let unused = all.filter { $0.endsAt <= now }.map(\.request)
+        all.removeAll { $0.endsAt <= now }
         wakeUp = all.map(\.endsAt).min() ?? .distantFuture
         return unused
     }
 
     // MARK: Attempts
 
-    /// Gives the attempt its environment.
+    /// Holds the attempt until these packages are there.
     func clear(
-        _ attempt: inout AssignedAttempt, session row: SessionRow, isDraining: Bool,
-        _ poller: borrowing Poller, now: Instant
+        _ attempt: AssignedAttempt, for request: [UInt8], isDraining: Bool, _ poller: borrowing Poller,
+        now: Instant
     ) -> Clearance {
         let order = attempt.order
-        // A guest runs in the environment of its host.
-        guard order.kind == .python, order.host == nil else { return .granted }
-        guard let environment = all.first(where: { $0.sessions[row] != nil }) else { return .granted }
-        attempt.order.environment = environment.id
+        guard let environment = all.first(where: { $0.request == request }) else {
+            preconditionFailure("a request stays as long as its sessions")
+        }
         switch environment.state {
         case .ready: return .granted
         case .failed(let words, let until) where now < until:
@@ -226,7 +195,7 @@ final class PackageEnvironments {
             guard keeper.hasEnded else { continue }
             if environment.errors.isEmpty {
                 setBack(
-                    environment.id, "the installation was killed or has crashed. \(keeper.lastOutput)",
+                    environment, "the installation was killed or has crashed. \(keeper.lastOutput)",
                     poller, now: now)
             } else {
                 fail(environment, environment.errors.joined(separator: "\n"), now: now)
@@ -235,11 +204,13 @@ final class PackageEnvironments {
     }
 
     /// The environment is looked at again, and built if it is not there.
-    private func setBack(_ id: EnvironmentID, _ why: String, _ poller: borrowing Poller, now: Instant) {
-        guard let environment = all.first(where: { $0.id == id }) else { return }
-        outputs.append(.setBack(id))
+    private func setBack(
+        _ environment: Environment, _ why: String, counts: Bool = true, _ poller: borrowing Poller,
+        now: Instant
+    ) {
+        outputs.append(.setBack(environment.request))
         if case .failed = environment.state { return }
-        environment.setbacks += 1
+        if counts { environment.setbacks += 1 }
         guard environment.setbacks < Limits.environmentSetbacksMax else {
             return fail(environment, why, now: now)
         }
@@ -270,16 +241,19 @@ final class PackageEnvironments {
 
     // MARK: Executors
 
-    func folder(of id: EnvironmentID) -> String? { all.first { $0.id == id }?.folder }
+    func folder(of request: [UInt8]) -> String? { all.first { $0.request == request }?.folder }
 
-    func executorReady(_ process: ExecutorProcess) {
-        for environment in all where environment.id == process.environment { environment.setbacks = 0 }
+    func executorReady(with request: [UInt8]) {
+        for environment in all where environment.request == request { environment.setbacks = 0 }
     }
 
     /// Several executors may fail for one cause, which counts once.
-    func executorFailedToStart(in id: EnvironmentID, _ why: String, _ poller: borrowing Poller, now: Instant)
-    {
-        if case .building? = all.first(where: { $0.id == id })?.state { return }
-        setBack(id, why, poller, now: now)
+    /// - Parameter counts: false if the cause may lie elsewhere, so that the packages are only checked.
+    func executorFailedToStart(
+        with request: [UInt8], _ why: String, counts: Bool, _ poller: borrowing Poller, now: Instant
+    ) {
+        guard let environment = all.first(where: { $0.request == request }) else { return }
+        if case .building = environment.state { return }
+        setBack(environment, why, counts: counts, poller, now: now)
     }
 }

@@ -37,10 +37,8 @@ extension WorkerLoop {
     }
 
     private func clear(_ attempt: consuming AssignedAttempt) throws(WireError) {
-        if packages.isInUse {
-            let row = definitions.session(attempt.order.id.task.session)
-            let clearance = packages.clear(
-                &attempt, session: row, isDraining: stage.isDraining, poller, now: now)
+        if environments.isInUse {
+            let clearance = clearEnvironment(of: &attempt)
             if clearance == .pending { definitions.retain(attempt.order.function) }
             guard clearance == .granted else { return tendPackages() }
         }
@@ -80,7 +78,7 @@ extension WorkerLoop {
     func tendPackages() {
         for output in packages.takeOutputs() {
             switch output {
-            case .setBack(let id): for handle in core.queued(for: id) { absorb(.retractRequested(handle)) }
+            case .setBack(let request): retractQueued(of: environments.environments(with: request))
             case .settled(let attempt):
                 do { try clear(attempt) } catch {
                     link.conclude(attempt.order.id, .lost, .malformed, "\(error)")

@@ -108,10 +108,12 @@ extension WorkerLoop {
         let (id, number) = try read(record, of: frame)
         let function = definitions.row(of: number, in: SessionID(id)) { core.addFunction() }
         let session = definitions.session(SessionID(id))
-        guard definitions.addSetup(KeptRecord(record, of: frame), calling: function, to: session) else {
-            return
+        var kept = KeptRecord(record, of: frame)
+        guard !definitions.repeats(kept, of: session) else { return }
+        if definitions.bringsCode(function), let code = try CodeSetup.read(record, of: frame) {
+            kept.environment = take(code, of: SessionID(id), row: session)
         }
-        try packages.take(setup: record, of: frame, session: SessionID(id), row: session)
+        definitions.addSetup(kept, calling: function, to: session)
     }
 
     /// Reads the session at the start of a record, and the function if the body is long enough.
@@ -145,7 +147,7 @@ extension WorkerLoop {
             case .functionGone(let row):
                 values.forgetResults(of: row)
                 absorb(.functionRemoved(row))
-            case .sessionGone(let row): packages.sessionGone(row, now: now)
+            case .sessionGone(let row): sessionGone(row)
             }
         }
     }

@@ -136,9 +136,8 @@ def _is_loaded_by_library(path: str) -> bool:
 
 def _shipped_data(reach: Reach) -> bytes:
     """The other files of a shipped package belong to its version, and so do those that the code names."""
-    version = tenants.current.version if tenants.current else None
     starts = tuple(f"{MODULES}/{name}/" for name in reach.modules if "." not in name)
-    files = sorted(version.files.items()) if version else []
+    files = sorted(tenants.files.items())
     named = reach.file_names()
     # The same requirements may have been resolved to other versions.
     packages = encoded(built.installed()) if tenants.current and tenants.current.packages else b""

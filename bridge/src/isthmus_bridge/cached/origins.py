@@ -139,10 +139,7 @@ class Finder:
 
 def loaded() -> dict[str, str]:
     """The files of the user's modules in this process, by the names for `Finder.find`."""
-    own = tenants.current.version if tenants.current else None
-    versions = (one.version for one in list(tenants.by_session.values()))
-    foreign = tuple(one.folder.path for one in versions if one is not None and one is not own)
-    paths = (path for path in list(history.by_path) if not path.startswith(foreign) and os.path.exists(path))
+    paths = (path for path in list(history.by_path) if os.path.exists(path))
     found = {_portable(path): path for path in paths}
     for name, module in list(sys.modules.items()):
         path = _attributes(module).get("__file__")
@@ -156,8 +153,7 @@ def loaded() -> dict[str, str]:
 
 def is_shipped(path: str) -> bool:
     """Such a file is newer than the executor, but never changes."""
-    version = tenants.current.version if tenants.current else None
-    return version is not None and path.startswith(version.folder.path + os.sep)
+    return bool(tenants.folder) and path.startswith(tenants.folder + os.sep)
 
 
 def _import_path() -> list[str]:

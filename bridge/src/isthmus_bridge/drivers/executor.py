@@ -16,10 +16,12 @@ import _isthmus
 from isthmus_bridge import endings, executor, state
 from isthmus_bridge.drivers import current, limits, notes
 from isthmus_bridge.runtime import client_features
+from isthmus_bridge.shipping import folders
 from isthmus_bridge.shipping.modules import MODULES, WORKING
 from isthmus_bridge.shipping.sessions import PLANNED, tenants
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from pathlib import Path
 
     from isthmus_bridge import results
@@ -91,7 +93,13 @@ class DriverExecutor(executor.Executor):
 
 def main() -> None:
     """Takes the place of `isthmus_bridge.executor.main`."""
+    tenants.write = _write_lasting
     executor.main(DriverExecutor)
+
+
+def _write_lasting(folder: str, files: Mapping[str, folders.File]) -> str:  # noqa: ARG001 - see `Tenants`
+    """What a driver has deployed on its engine may need the files after its client and its worker."""
+    return folders.Folder(folders.digest(files), files).path
 
 
 def _await_clean_up() -> None:
@@ -105,9 +113,8 @@ def _await_clean_up() -> None:
 def _prepare_environment(notes_file: Path) -> None:
     shipped, tenant = current.Shipped(), tenants.current
     if tenant is not None:
-        version = tenant.version
-        folders = [os.path.join(version.folder.path, one) if version else "" for one in (WORKING, MODULES)]
-        working_dir, modules = (one if os.path.isdir(one) else None for one in folders)
+        paths = [tenants.folder and os.path.join(tenants.folder, one) for one in (WORKING, MODULES)]
+        working_dir, modules = (one if os.path.isdir(one) else None for one in paths)
         variables = tuple(name for name in tenant.env if not name.startswith("ISTHMUS_"))
         shipped = current.Shipped(working_dir, modules, variables)
     os.environ.update({current.NOTES: str(notes_file), current.SHIPPED: json.dumps(shipped)})

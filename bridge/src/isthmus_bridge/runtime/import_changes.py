@@ -38,13 +38,12 @@ def _present() -> Settings:
 class Change(NamedTuple):
     """What the import of a module has done, with the imports that it has caused."""
 
-    module: str
     before: Settings
     after: Settings
 
     def applied(self, base: Settings) -> Settings:
-        """A value that the import has not seen stays, because it is that of another client."""
-        _, before, after = self
+        """A value that the import has not seen stays, because an initializer has set it."""
+        before, after = self
         environment = dict(base.environment)
         for name in {name for name, _ in before.environment.items() ^ after.environment.items()}:
             if environment.get(name) == before.environment.get(name):
@@ -63,16 +62,6 @@ class Change(NamedTuple):
             after.locale if base.locale == before.locale else base.locale,
             max(base.recursion, after.recursion) if after.recursion > before.recursion else base.recursion,
         )
-
-    def repeat(self) -> None:
-        """Change this process, for a new session that finds the module already imported."""
-        wanted = self.applied(_present())
-        for name in _VARIABLES.keys() - wanted.environment.keys():
-            del os.environb[name]
-        os.environb.update(wanted.environment)
-        sys.path[:] = wanted.path
-        setlocale(LC_ALL, wanted.locale)
-        sys.setrecursionlimit(wanted.recursion)
 
 
 pending: Final[deque[Change]] = deque()
@@ -107,6 +96,6 @@ def install(running: Callable[[], object]) -> None:
         # Between tasks, another thread would see the executor put the settings of a session in place.
         is_own = threading.get_ident() == main or (task is not None and task == running())
         if is_own and (after := _present()) != before:
-            pending.append(Change(self._name, before, after))
+            pending.append(Change(before, after))
 
     manager.__enter__, manager.__exit__ = enter, leave

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import time
-from functools import partial
 from typing import TYPE_CHECKING
 
 from isthmus_bridge.calls import Functions, Payload, load_arguments
@@ -32,18 +31,11 @@ class Setups:
         self._retry_at: dict[int, float] = {}
 
     def run(self, session: int, function: int, arguments: Payload) -> None:
-        """Run the initializer, now or when the session's code is there. A failure is stored, not raised."""
-        run = partial(self._run, session, function, arguments)
-        # The kind of setup is told without loading it, which could import an old version of a module.
-        if _MARK in bytes(memoryview(arguments[1])[:_MARK_END]):
-            tenants.setting_up = session
-            run()
-            if session in tenants.by_session:
-                tenants.of(session).fail = partial(self._fail, session)
-        elif not tenants.postpones(session, run):
-            run()
-
-    def _run(self, session: int, function: int, arguments: Payload) -> None:
+        """Run the initializer. A failure is stored, not raised."""
+        # The kind of setup is told without loading it. The process must not get a part of a session's code.
+        if _MARK in bytes(memoryview(arguments[1])[:_MARK_END]) and session in self.broken:
+            return
+        tenants.setting_up = session
         try:
             call: Callable[..., object] | None
             loaded = self._functions.load(session, function) if function else None

@@ -1,1 +1,1 @@
-"""The code, folder and environment that a client brings to executors, and their replacement on request."""
+"""The code, folder and environment that a client brings to executors."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 UNUSED_FOLDERS_MAX: Final = 8
-"""Versions that stay on disk without a user. Their compiled modules speed up a program's next run."""
+"""Folders by content that stay on disk without a user. A value or an engine's actor may refer to them."""
 UNUSED_SECONDS_MAX: Final = 24 * 3_600
-"""After this time, an unused version or the note of a restart is removed when the next one is made."""
+"""After this time, such a folder is removed when the next one is made."""
+ABANDONED_SECONDS_MIN: Final = 60
+"""An older folder of a worker without a lock is that of a killed one. A new one is just being locked."""

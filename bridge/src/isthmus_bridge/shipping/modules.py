@@ -1,101 +1,48 @@
-"""Gives each version of shipped code its own entries in `sys.modules`, in a process that serves several."""
+"""Puts shipped code on the import path of this process."""
 
 from __future__ import annotations
 
 import os
 import sys
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
-from isthmus_bridge.shipping.folders import File, Folder
+from isthmus_bridge.runtime import path_order
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
+    from collections.abc import Collection
 
-    from isthmus_bridge.runtime.import_changes import Change
-
-__all__ = ["MODULES", "WORKING", "Version"]
+__all__ = ["MODULES", "WORKING", "enter"]
 
 WORKING: Final = "working_dir"
 MODULES: Final = "py_modules"
 """The two folders of shipped code. Both are on the import path, in this order."""
 
 _SUFFIXES: Final = (".py", ".pyc", ".so")
-_OF_THE_EXECUTOR: Final = sys.stdlib_module_names | {"__main__", "isthmus", "isthmus_bridge", "cloudpickle"}
-"""Once imported, these are never exchanged, because the executor itself runs on them."""
 
 
-class Version:
-    """Shipped files, with the modules that were imported from them. Sessions with equal files share it."""
-
-    def __init__(self, digest: str, files: Mapping[str, File]) -> None:
-        self.digest = digest
-        self.files = files
-        self.folder = Folder(digest, files)
-        tops = _top_names(files)
-        self.shadows_standard_library = not sys.stdlib_module_names.isdisjoint(tops)
-        self._tops = {name: is_regular for name, is_regular in tops.items() if name not in _OF_THE_EXECUTOR}
-        self._own: dict[str, Any] = {}
-        self._hidden: dict[str, Any] = {}
-        """Modules of the worker that have the same names."""
-        self.changes: list[Change] = []
-        """What the imports of its modules have changed in the process."""
-
-    def has(self, module: str) -> bool:
-        """Whether this module is one of its own."""
-        return module.partition(".")[0] in self._tops
-
-    def enter(self) -> None:
-        """Make its modules those of the process."""
-        # As in Python's search, a folder without `__init__.py` does not take the place of a regular package.
-        self._hidden = _take(
-            {
-                name
-                for name, is_regular in self._tops.items()
-                if name in sys.modules and (is_regular or not _attributes(name).get("__file__"))
-            }
-        )
-        sys.modules.update(self._own)
-
-    def leave(self) -> None:
-        """Undo `enter`, and hide what has been imported from this version since."""
-        self._own = _take({name for name in self._tops if name in self._own or self._is_own(name)})
-        sys.modules.update(self._hidden)
-        self._hidden = {}
-
-    def release(self) -> None:
-        """No session of this process uses it any more."""
-        for path in list(sys.path_importer_cache):
-            if str(path).startswith(self.folder.path):
-                sys.path_importer_cache.pop(path, None)
-        self.folder.release()
-
-    def _is_own(self, name: str) -> bool:
-        # Without a file, it is a namespace package, or an object that a module has put in its own place.
-        file = _attributes(name).get("__file__")
-        return not isinstance(file, str) or file.startswith(self.folder.path + os.sep)
+def enter(folder: str, files: Collection[str], has_working_dir: bool, python_path: str) -> None:
+    """Let this process and its children import from the folder, if there is one, and from `python_path`."""
+    names = () if not folder else (WORKING, MODULES) if has_working_dir else (MODULES,)
+    paths = [os.path.join(folder, name) for name in names]
+    if has_working_dir:
+        os.makedirs(paths[0], 0o700, exist_ok=True)
+        os.chdir(paths[0])
+    paths += [os.path.abspath(one) for one in python_path.split(os.pathsep) if one]
+    if not paths:
+        return
+    first = (_standard_library() if _shadows_standard_library(files) else []) + paths
+    sys.path[:] = first + [one for one in sys.path if one not in paths]
+    others = [one for one in os.environ.get("PYTHONPATH", "").split(os.pathsep) if one and one not in paths]
+    os.environ["PYTHONPATH"] = os.pathsep.join(paths + others)
+    path_order.arrange()
 
 
-def _top_names(paths: Iterable[str]) -> dict[str, bool]:
-    """The top-level modules, each with whether it is more than a namespace package."""
-    found: dict[str, bool] = {}
-    for path in paths:
-        if path.endswith(_SUFFIXES):
-            _, top, *rest = path.split("/")
-            name = top if rest else top.partition(".")[0]
-            found[name] = found.get(name, False) or not rest or rest[0].startswith("__init__.")
-    return found
+def _standard_library() -> list[str]:
+    """Its folders come before shipped files, because the executor itself imports from them."""
+    folder = os.path.dirname(os.__file__)
+    return [folder, os.path.join(folder, "lib-dynload")]
 
 
-def _attributes(name: str) -> dict[str, Any]:
-    # Not `getattr`, which would load a lazy module.
-    try:
-        found: dict[str, Any] = object.__getattribute__(sys.modules.get(name), "__dict__")
-    except AttributeError:
-        return {}
-    return found
-
-
-def _take(tops: Collection[str]) -> dict[str, Any]:
-    """Remove these modules and their submodules from `sys.modules`."""
-    names = [name for name in list(sys.modules) if name.partition(".")[0] in tops] if tops else []
-    return {name: sys.modules.pop(name) for name in names}
+def _shadows_standard_library(files: Collection[str]) -> bool:
+    tops = (name.split("/")[1].partition(".")[0] for name in files if name.endswith(_SUFFIXES))
+    return not sys.stdlib_module_names.isdisjoint(tops)

@@ -1,7 +1,7 @@
 """Lets the tasks that a task submits have its code and environment.
 
 The client of tasks lives as long as its executor, and a session's code is fixed when it begins. So an
-executor has one such client for each combination of code, environment and restarts of its recent tasks.
+executor has one such client for each combination of restarts and log level of its recent tasks.
 """
 
 from __future__ import annotations
@@ -61,13 +61,8 @@ class _TaskClients:
 
 def _key(tenant: Tenant) -> Hashable:
     restarts = frozenset(pair for pair in tenant.restarts.items() if pair[1])
-    parts = (
-        tenant.version and tenant.version.digest,
-        frozenset(tenant.env.items()),
-        restarts,
-        tenant.packages,
-    )
-    return (*parts, tenant.has_working_dir) if any(parts) else None
+    parts = (tenants.folder, frozenset(tenant.env.items()), restarts, tenant.packages)
+    return parts if any(parts) else None
 
 
 _clients: Final = _TaskClients()

@@ -47,7 +47,7 @@ class Shipment:
         self.packages = ""
         #: Whether its client shows how the environment is built. One that has inherited it does not.
         self.shows_progress = False
-        #: The restarts of other sessions that count for this one too, by session.
+        #: The sessions from which it descends, with their restarts, which count for this one too.
         self._inherited: dict[int, int] = {}
         self._is_of_task = False
         #: Whether it has defined a job since its last restart.
@@ -64,20 +64,26 @@ class Shipment:
             return
         self._is_of_task = not self.max_tasks and self.packages == tenant.packages
         self.env, self.has_working_dir = tenant.env, tenant.has_working_dir
-        if tenant.version is not None:
-            self.files = tenant.version.files
+        self.files = sessions.tenants.files
+        if self._has_folder:
+            self._inherited = dict(tenant.restarts)
 
     def for_new_session(self) -> Shipment:
         """The present state, for a detached client or a forked child."""
         other = copy.copy(self)
-        other._inherited = self._inherited | ({self._session: self._restarts} if self._restarts else {})
+        if self._restarts or self._has_folder:
+            other._inherited = self._inherited | {self._session: self._restarts}
         other._restarts, other._lock = 0, threading.Lock()
         return other
 
     @property
+    def _has_folder(self) -> bool:
+        return bool(self.files) or self.has_working_dir
+
+    @property
     def has_code(self) -> bool:
         """Whether files are shipped, or packages asked for."""
-        return bool(self.files or self.packages) or self.has_working_dir
+        return self._has_folder or bool(self.packages)
 
     def begin(self, engine: Engine) -> None:
         """Send the first setup of a session, if it needs one. It must come before the initializer."""
@@ -95,11 +101,13 @@ class Shipment:
         with self._lock:
             now, self._has_jobs = self.for_new_session(), True
         with_files = with_files and now.has_code
-        if not (with_files or now.env or now.max_tasks or now._inherited):
+        # Equal jobs of different clients have equal arguments.
+        restarts = [pair for pair in now._inherited.items() if pair[1]]
+        if not (with_files or now.env or now.max_tasks or restarts):
             return b""
         return _arguments(
             now.files if with_files else {}, env=now.env, has_working_dir=with_files and now.has_working_dir,
-            max_tasks=now.max_tasks, inherited=list(now._inherited.items()), packages=now.packages,
+            max_tasks=now.max_tasks, inherited=restarts, packages=now.packages,
         )  # fmt: skip
 
     def for_enqueued(self) -> tuple[bytes, bytes]:
@@ -217,7 +225,8 @@ def _checked_env(env: Mapping[str, str] | None) -> dict[str, str]:
             )
         if len(os.fsencode(f"{name}={value}")) >= VARIABLE_BYTES_MAX:
             raise ValueError(f"env: {name!r} has {VARIABLE_BYTES_MAX >> 10} KiB or more: send it as a file")
-    return dict(env or {})
+    # A worker reads only plain texts from the pickle of a job, and no member of a `StrEnum`.
+    return {str.__str__(name): str.__str__(value) for name, value in (env or {}).items()}
 
 
 def _checked_max_tasks(count: int | None) -> int:
