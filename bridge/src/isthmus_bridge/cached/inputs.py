@@ -5,6 +5,7 @@ They are known only after the call, so they are stored with the result, and are 
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import glob
 import hashlib
@@ -13,6 +14,7 @@ import json
 import os
 import re
 import stat
+import sys
 import time
 from collections.abc import Iterator
 from typing import Final
@@ -23,6 +25,7 @@ from isthmus_bridge._limits import (
     INPUT_FOLDER_ENTRIES_MAX,
     INPUT_SETTLED_NANOSECONDS,
 )
+from isthmus_bridge.cached import shipped
 from isthmus_bridge.cached.entries import Entry
 from isthmus_bridge.runtime.imports import Stamp, stamp
 
@@ -30,12 +33,14 @@ __all__ = [
     "DATABASE",
     "FILE",
     "NAMES",
+    "SETTINGS",
     "TREE",
     "VARIABLE",
     "Input",
     "attached",
     "checked",
     "is_open",
+    "open_databases",
     "state",
     "tree",
 ]
@@ -44,12 +49,15 @@ __all__ = [
 FILE, NAMES, TREE, VARIABLE = "file", "names", "tree", "variable"
 #: A file that is not read here: closing it would release the locks that this process holds on it.
 DATABASE: Final = "database"
+#: The names of the settings files that the client has shipped. This input has no name of its own.
+SETTINGS: Final = "settings"
 
 Input = tuple[str, str, "str | None"]
 """Its kind, its name and its state."""
 
 #: No pickle begins like this, so a release that does not check the inputs has a miss.
 _MARK: Final = b"\0inputs 1 "
+_SQLITE: Final = b"SQLite format 3\0"
 #: Source counts through the fingerprint. The rest is written by Python, cached tasks and pipelines.
 _NO_DATA: Final = re.compile(r"(\.py|/__pycache__|[0-9a-f]{16}\.(result|lock|draft|cleared))$")
 
@@ -73,9 +81,12 @@ def state(kind: str, name: str) -> str | None:
     try:
         if kind == VARIABLE:
             return _digest(os.environ[name]) if name in os.environ else None
+        if kind == SETTINGS:
+            return _digest(shipped.settings_files())
+        name = shipped.located(name)
         if kind == DATABASE:
             # The latest commits are in a log beside it, which each reader of SQLite creates empty.
-            parts = (stamp(name + ending) for ending in ("", "-wal", ".wal"))
+            parts = (_stamp(name + ending) for ending in ("", "-wal", ".wal"))
             return _digest([part[:3] for part in parts if part and part[1]])
         if kind == NAMES:
             return _digest(sorted(one for one in os.listdir(name) if one != "__pycache__"))
@@ -95,6 +106,27 @@ def is_open(path: str) -> bool:
     )
 
 
+def open_databases() -> Iterator[str]:
+    """The SQLite files that this process has open. A connection often outlasts the task that has made it."""
+    for number in os.listdir("/proc/self/fd") if "_sqlite3" in sys.modules else ():
+        # Descriptors come and go, and not all can be read.
+        with contextlib.suppress(OSError):
+            path = os.readlink(f"/proc/self/fd/{number}")
+            if os.path.isfile(path) and os.pread(int(number), len(_SQLITE), 0) == _SQLITE:
+                yield path
+
+
+def _stamp(path: str) -> Stamp | None:
+    """A shipped file has a hash of its content in place of what differs from run to run."""
+    content = shipped.as_sent(path)
+    return stamp(path) if content is None else _stamp_of_content(content)
+
+
+@functools.cache
+def _stamp_of_content(content: bytes) -> Stamp:
+    return 0, len(content), int.from_bytes(hashlib.sha256(content).digest(), "big"), 0
+
+
 def tree(name: str) -> list[tuple[str, tuple[int, ...]]] | None:
     """The size and the times of each file of a folder or a pattern. None if there are too many."""
     found = _below(name) if os.path.isdir(name) else glob.iglob(name)
@@ -102,7 +134,7 @@ def tree(name: str) -> list[tuple[str, tuple[int, ...]]] | None:
     if len(paths) > INPUT_FOLDER_ENTRIES_MAX:
         return None
     files = (path for path in paths if not _NO_DATA.search(path) and os.path.isfile(path))
-    return sorted((path, now[1:]) for path in files if (now := stamp(path)))
+    return sorted((shipped.portable(path), now[1:]) for path in files if (now := _stamp(path)))
 
 
 def _below(folder: str) -> Iterator[str]:
@@ -131,7 +163,7 @@ def _file_state(path: str) -> str:
 
 
 @functools.lru_cache(INPUT_DIGESTS_KEPT_MAX)
-def _content(path: str, _stamp: Stamp) -> str:
+def _content(path: str, _then: Stamp) -> str:
     if is_open(path):
         raise BlockingIOError(path)
     with open(path, "rb") as file:

@@ -20,8 +20,20 @@ from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge._limits import INPUT_VALUES_SEARCHED_MAX
-from isthmus_bridge.cached import libraries, origins
-from isthmus_bridge.cached.inputs import DATABASE, FILE, NAMES, TREE, VARIABLE, Input, is_open, state, tree
+from isthmus_bridge.cached import libraries, shipped
+from isthmus_bridge.cached.inputs import (
+    DATABASE,
+    FILE,
+    NAMES,
+    SETTINGS,
+    TREE,
+    VARIABLE,
+    Input,
+    is_open,
+    open_databases,
+    state,
+    tree,
+)
 from isthmus_bridge.cached.keys import wrapped_by
 from isthmus_bridge.runtime.imports import STANDARD, Stamp, is_installed, stamp
 
@@ -44,6 +56,11 @@ _READ_NO_DATA: Final = ("importlib", "_frozen_importlib", "zipimport", "linecach
 _PATH: Final = re.compile(r"(?![./~]*$)[^\0\n]{1,4096}")
 _PATTERN: Final = re.compile(r"[^*]*\*[^/]*\.\w+")
 _VARIABLE: Final = re.compile(r"(?!ISTHMUS_)[A-Z][A-Z0-9_]*")
+#: Code with one of these names may depend on a file by its absence, which Python does not report.
+_PROBES: Final = frozenset({"access", "exists", "is_dir", "is_file", "isdir", "isfile", "lexists"})
+_PROBE: Final = "probe"
+#: Other texts that name no file stay out of a stored result, because they may be many, or secret.
+_FILE_NAME: Final = re.compile(r"[\w./~ -]+\.[A-Za-z]\w{0,7}")
 _NUMBERS: Final = frozenset({type(None), bool, int, float, bytes})
 
 _active: Final[list[Watch]] = []
@@ -57,6 +74,8 @@ class Watch:
         is_exempt = getattr(getattr(function, "func", None), "isthmus_reads_nothing", None) is True
         # The call may change its arguments.
         self._named = set() if is_exempt else set(_names([function, *arguments]))
+        self._probes = (_PROBE, "") in self._named
+        self._named.discard((_PROBE, ""))
         self._read: dict[tuple[str, str], Stamp | None] = {}
         self._written: set[str] = set()
         self._folder = stamp(".")
@@ -96,7 +115,10 @@ class Watch:
                     raise OSError(f"{path} has changed since the call opened it")
                 used.add((kind, path))
         used = {(DATABASE if kind == FILE and is_open(name) else kind, name) for kind, name in used}
-        return [(kind, name, state(kind, name)) for kind, name in used]
+        used |= {(DATABASE, path) for path in open_databases() if _is_data(path)}
+        if shipped.has_working_dir():
+            used.add((SETTINGS, ""))
+        return [(kind, shipped.portable(name), state(kind, name)) for kind, name in used]
 
     def _named_input(self, kind: str, name: str) -> tuple[str, str] | None:
         if kind == VARIABLE:
@@ -105,7 +127,8 @@ class Watch:
             path = os.path.expanduser(name) if name.startswith("~/") else name
             exists = os.access(path, os.F_OK)
             is_tree = os.path.isdir(path) if exists else _PATTERN.fullmatch(path)
-            if not (exists or is_tree or kind == FILE) or not _is_data(path):
+            is_file = kind == FILE or (self._probes and _FILE_NAME.fullmatch(path))
+            if not (exists or is_tree or is_file) or not _is_data(path):
                 return None
             whole = os.path.abspath(path)
             if not is_tree:
@@ -120,7 +143,7 @@ class Watch:
 
 
 def _is_data(path: str) -> bool:
-    return not (f"{path}/".startswith(_OF_THE_SYSTEM) or is_installed(path) or origins.is_shipped(path))
+    return not (f"{path}/".startswith(_OF_THE_SYSTEM) or is_installed(path))
 
 
 @functools.cache
@@ -146,7 +169,10 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
 
 
 def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
-    """The paths and variables in these values, and without a kind the texts that may be paths."""
+    """The paths and variables in these values, and without a kind the texts that may be paths.
+
+    `_PROBE` tells that some code asks whether files exist.
+    """
     seen: set[int] = set()
     for value in due:
         kind = type(value)
@@ -160,6 +186,8 @@ def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
         if kind is types.CodeType and not {"environ", "getenv"}.isdisjoint(value.co_names):
             texts = (one for one in value.co_consts if type(one) is str)
             yield from ((VARIABLE, text) for text in texts if _VARIABLE.fullmatch(text))
+        if kind is types.CodeType and not _PROBES.isdisjoint(value.co_names):
+            yield _PROBE, ""
         if len(due) < INPUT_VALUES_SEARCHED_MAX:
             parts = list(itertools.islice(_parts(value, kind), INPUT_VALUES_SEARCHED_MAX))
             due += () if _NUMBERS.issuperset(map(type, parts)) else parts

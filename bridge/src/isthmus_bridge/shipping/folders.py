@@ -21,7 +21,16 @@ from isthmus_bridge.shipping.limits import ABANDONED_SECONDS_MIN, UNUSED_FOLDERS
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-__all__ = ["ROOT", "File", "Folder", "digest", "locked_root", "remove_unused", "write_for_worker"]
+__all__ = [
+    "ROOT",
+    "File",
+    "Folder",
+    "digest",
+    "is_as_sent",
+    "locked_root",
+    "remove_unused",
+    "write_for_worker",
+]
 
 File = tuple[bytes, bool]
 """The content, and whether it is executable."""
@@ -96,6 +105,14 @@ def write_for_worker(folder: str, files: Mapping[str, File]) -> str:
             if not os.path.lexists(os.path.join(path, name)):
                 _write(path, name, file, sent)
     return path
+
+
+def is_as_sent(folder: str, name: str) -> bool:
+    """Whether this file is known to be as `write_for_worker` has left it."""
+    try:
+        return os.stat(f"{folder}/{name}").st_mtime_ns == os.stat(f"{folder}/{_LAST_FILE}").st_mtime_ns
+    except OSError:
+        return False
 
 
 def _write(folder: str, name: str, file: File, modified: float | None = None) -> None:
