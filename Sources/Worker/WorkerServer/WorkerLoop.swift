@@ -69,7 +69,6 @@ package final class WorkerLoop {
     package internal(set) var failure: WorkerError?
     let selfWatch: SelfWatch
     let parts: RunningParts
-    let packages: PackageEnvironments
     let environments: SessionEnvironments
     var now = MonotonicClock.now
 
@@ -98,8 +97,7 @@ package final class WorkerLoop {
         self.joined = joined
         selfWatch = SelfWatch(configuration, logger: logger)
         parts = RunningParts(configuration.parts, mailbox: mailbox)
-        packages = PackageEnvironments(configuration, link: link, logger: logger)
-        environments = SessionEnvironments(workerName: configuration.name, logger: logger)
+        environments = SessionEnvironments(configuration, link: link, logger: logger)
         core = WorkerStateMachine(simulation?.shape ?? configuration.shape)
         definitions = KeptDefinitions(executors: core.executorCount)
         do {
@@ -116,6 +114,7 @@ package final class WorkerLoop {
     }
 
     var store: LocalStore { values.store }
+    var packages: PackageEnvironments { environments.packages }
 
     /// Runs until the worker has left.
     func run() throws(WorkerError) {

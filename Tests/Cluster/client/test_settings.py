@@ -121,7 +121,9 @@ def test_a_pythonpath_comes_before_that_of_the_worker(standing, folder):
     (standing.directory / "other").mkdir()
     (standing.directory / "other" / "absolute.py").touch()
     imports = "import relative, absolute, site_settings, helper"
-    with standing.client(working_dir=folder, env={"PYTHONPATH": f"data:{standing.directory}/other"}) as client:
+    with standing.client(
+        working_dir=folder, env={"PYTHONPATH": f"data:{standing.directory}/other"}
+    ) as client:
         client.submit(exec, imports, {}).result(DEADLINE_SECONDS)
         child = client.submit(subprocess.call, [sys.executable, "-c", imports], cwd="/")
         assert child.result(DEADLINE_SECONDS) == 0
@@ -162,7 +164,9 @@ def test_variables_that_are_no_plain_texts_keep_clients_apart(standing, monkeypa
     ],
 )
 def test_what_tasks_write_ends_with_the_last_user_of_the_folder(standing, folder, change):
-    look = "sorted(str(p) for p in Path().rglob('*') if '__pycache__' not in p.parts), os.getcwd(), os.getpid()"
+    look = (
+        "sorted(str(p) for p in Path().rglob('*') if '__pycache__' not in p.parts), os.getcwd(), os.getpid()"
+    )
     for _ in range(2):
         with standing.client(working_dir=folder, env={"OUTSIDE": str(folder)}) as client:
             names, place, pid = value(client, look)

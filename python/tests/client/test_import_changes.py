@@ -46,7 +46,7 @@ def test_each_task_has_them(tmp_path: Path) -> None:
         assert client.submit(os.getenv, "OF_THE_TASK").result() is None
         assert str(tmp_path) not in client.submit(lambda: sys.path).result()
         with Client(client.address, env={"SHOP_VAT": "7"}) as other:
-            assert other.submit(look).result()[0] == "7"
+            assert other.submit(look, str(tmp_path)).result()[0] == "7"
         # The deepest tasks run inside those that wait for them.
         for _ in range(2):
             assert client.submit(nested, 4, str(tmp_path)).result() == {"19"}

@@ -50,7 +50,8 @@ struct PlainPickle {
         case 0x61: try add(try pop(1))  // APPEND
         case 0x73: try add(try pop(2))  // SETITEM
         case 0x65, 0x75: try add(try pop(stack.count - (marks.popLast() ?? 0)))  // APPENDS, SETITEMS
-        case 0x94: memo.append(stack.last == .array([]) || stack.last == .map([]) ? nil : stack.last)  // MEMOIZE
+        case 0x94:  // MEMOIZE
+            memo.append(stack.last == .array([]) || stack.last == .map([]) ? nil : stack.last)
         default: throw WireError("the pickle has the opcode \(opcode), so it is more than plain data")
         }
     }

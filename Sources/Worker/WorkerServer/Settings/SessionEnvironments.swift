@@ -41,6 +41,7 @@ final class SessionEnvironments {
     }
 
     let folders = CodeFolders()
+    let packages: PackageEnvironments
     private var all: [EnvironmentID: Environment] = [:]
     private var sessions: [SessionRow: Session] = [:]
     private var restarts: [SessionID: UInt64] = [:]
@@ -48,7 +49,10 @@ final class SessionEnvironments {
     private let workerName: String
     private let logger: Logger
 
-    init(workerName: String, logger: Logger) { (self.workerName, self.logger) = (workerName, logger) }
+    init(_ configuration: WorkerConfiguration, link: SchedulerLink, logger: Logger) {
+        (workerName, self.logger) = (configuration.name, logger)
+        packages = PackageEnvironments(configuration, link: link, logger: logger)
+    }
 
     var isInUse: Bool { !all.isEmpty }
 

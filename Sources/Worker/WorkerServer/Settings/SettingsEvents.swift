@@ -93,7 +93,7 @@ extension ExecutorCommandLine {
             }
             changes[name] = String(validating: value, as: UTF8.self)
         }
-        // The executor still has to find its own libraries. A relative folder is meant for the working folder.
+        // The executor still has to find its own libraries. Relative folders begin in the working folder.
         for name in ["PYTHONPATH", "LD_LIBRARY_PATH"] {
             guard let given = changes[name]?.split(separator: ":").filter({ $0.hasPrefix("/") }) else {
                 continue

@@ -163,7 +163,7 @@ def set_up(
     tenant.has_working_dir |= has_working_dir
     tenant.env |= env or {}
     tenant.tasks_left = max_tasks or tenant.tasks_left
-    tenant.restarts |= {session: number for session, number in (*inherited, (tenant.session, restart))}
+    tenant.restarts |= {pair[0]: pair[1] for pair in inherited} | {tenant.session: restart}
 
 
 def _set_up_engine(has_code: bool, env: Mapping[str, str] | None) -> None:

@@ -218,7 +218,9 @@ def _checked_env(env: Mapping[str, str] | None) -> dict[str, str]:
         raise TypeError(f'env is a dict of strings, as {{"MODE": "test"}}, not a {type(env).__name__}')
     for name, value in (env or {}).items():
         if not isinstance(name, str) or not isinstance(value, str):
-            raise TypeError(f"the names and values of env are strings; {name!r} is a {type(value).__name__}")
+            wrong = f"the value of {name!r} has" if isinstance(name, str) else f"the name {name!r} has"
+            kind = type(value if isinstance(name, str) else name).__name__
+            raise TypeError(f"the names and values of env are strings; {wrong} the type {kind}")
         if not name or "=" in name or "\0" in name + value:
             raise ValueError(
                 f"env: {name!r} cannot be set: a name is not empty and has no '=', and no NUL occurs"
