@@ -21,7 +21,7 @@ from kit.cluster import eventually
 from kit.needs import require
 
 import isthmus
-from isthmus_bridge.backends import following
+from isthmus_bridge.backends import dask_sockets, following
 
 pytestmark = pytest.mark.xdist_group("dask-drivers")
 PROGRAMS = Path(__file__).with_name("dask_programs")
@@ -72,7 +72,10 @@ def plain(request, tmp_path_factory):
         address = (
             "dask?slots=2" if request.param == "own" else stack.enter_context(foreign_dask(folder, patch))
         )
-        yield stack.enter_context(isthmus.Client(slots=1, backends=[address]))
+        # A program that has run a Dask backend itself has this setting, which its cluster must not inherit.
+        with dask.config.set({dask_sockets.FOLDER: str(folder / "gone")}):
+            client = stack.enter_context(isthmus.Client(slots=1, backends=[address]))
+        yield client
 
 
 @pytest.fixture

@@ -22,8 +22,11 @@ from isthmus_bridge.graphs import by_name
 from .._base import limits
 from .._ties.rule import warn
 
-#: These choose a scheduler or configure its processes, so they are not meant for tasks.
-_OF_SCHEDULER: Final = frozenset({"scheduler", "scheduler-address", "pool", "cache", "distributed"})
+#: These choose a scheduler or configure its processes, so they are not meant for tasks. The last one says
+#: where the sockets of one Dask cluster are, and would hide those of another.
+_OF_SCHEDULER: Final = frozenset(
+    {"scheduler", "scheduler-address", "pool", "cache", "distributed", "isthmus"}
+)
 #: With this variable, Dask passes its settings on to the workers that it starts.
 _VARIABLE: Final = "DASK_INTERNAL_INHERIT_CONFIG"
 _ABSENT: Final = object()
