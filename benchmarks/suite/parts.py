@@ -58,7 +58,7 @@ PARTS = [
     Part("viz_tiles", "Maps", 25, ["benchmarks.viz_tiles"]),
     Part("viz_layout", "Layout of graphs", 30, ["benchmarks.viz_layout"]),
     Part("cancelling", "Cancelling", 15, ["benchmarks.cancelling"]),
-    Part("settings", "Clients with different settings", 45, ["benchmarks.settings"]),
+    Part("settings", "Clients with different settings", 55, ["benchmarks.settings"]),
     Part("actors", "Actors and streams", 45, ["benchmarks.actors"]),
     Part("cache", "The cache", 40, ["benchmarks.cache"]),
     Part(
