@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 __all__ = [
+    "PROBE",
     "STOP_FAILED",
     "call",
     "checkpoint_period",
@@ -25,6 +26,9 @@ __all__ = [
 
 CHECKPOINT_SECONDS_DEFAULT = 10.0
 """Little work is lost in this time, and saving even the largest checkpoint takes a small part of it."""
+
+PROBE = ""
+"""In place of a method's name: a call that does nothing, by which a pool learns that an actor is ready."""
 
 STOP_FAILED = "isthmus: the actor has failed to clean up: "
 """Begins a line of its standard error. Its task is cancelled by then, so only its output reaches a client."""
@@ -52,6 +56,8 @@ resident = _Resident()
 
 def call(method: str, /, *args: Any, **kwargs: Any) -> Any:
     """Call a method of the actor of this process. This is the function of each call of a Python actor."""
+    if method == PROBE:
+        return None
     bound = getattr(resident.instance, method, None)
     if not callable(bound) or not resident.is_here:
         raise _not_callable(method)
