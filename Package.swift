@@ -520,6 +520,12 @@ folder(
         .executableTarget(
             name: "GossipBenchmark", dependencies: ["GossipCore", "VirtualGossip"], swiftSettings: settings),
         .executableTarget(name: "SwiftCallsBenchmark", dependencies: ["Isthmus"], swiftSettings: settings),
+        .executableTarget(
+            name: "ServingBenchmark",
+            dependencies: [
+                "Isthmus", logging, lifecycle, signals, nioCore, operations("Hummingbird", "hummingbird"),
+                operations("HummingbirdCore", "hummingbird"), operations("HTTPTypes", "swift-http-types"),
+            ], swiftSettings: settings),
         .target(name: "CAllocationCount"),
         .executableTarget(
             name: "SchedulerServerBenchmark",

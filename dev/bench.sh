@@ -38,6 +38,6 @@ unset PYTHONDONTWRITEBYTECODE
 
 if [ "${1:-}" = --install ]; then
     exec dev/build-products.sh isthmus isthmus-executor isthmus-simulator isthmus-kernels TestFunctions \
-        GossipBenchmark SwiftCallsBenchmark
+        GossipBenchmark SwiftCallsBenchmark ServingBenchmark
 fi
 PATH=$venv/graphviz/bin:$PATH exec "$venv/bin/python" -m benchmarks.suite "$@"

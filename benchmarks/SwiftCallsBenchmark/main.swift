@@ -1,5 +1,6 @@
 // The Swift side of `python -m benchmarks.swift_calls`, which starts it and the servers. It takes a `Plan` as
-// JSON, makes that one measurement, and prints the figures as JSON.
+// JSON, makes that one measurement, and prints the figures as JSON. With the argument `pool`, it is the
+// Swift side of `python -m benchmarks.serving` instead.
 
 import Foundation
 import Isthmus
@@ -157,6 +158,10 @@ struct Benchmark {
     }
 }
 
+if CommandLine.arguments[1] == "pool" {
+    try await PoolCallers.run()
+    exit(0)
+}
 let plan = try JSONDecoder().decode(Plan.self, from: Data(CommandLine.arguments[1].utf8))
 let client =
     if let address = plan.address {

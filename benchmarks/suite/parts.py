@@ -60,6 +60,8 @@ PARTS = [
     Part("cancelling", "Cancelling", 15, ["benchmarks.cancelling"]),
     Part("settings", "Clients with different settings", 55, ["benchmarks.settings"]),
     Part("actors", "Actors and streams", 45, ["benchmarks.actors"]),
+    Part("pools", "Pools with many callers", 70, ["benchmarks.serving empty layers"]),
+    Part("serving", "A model behind HTTP", 110, ["benchmarks.serving http overload overload-sleeping"]),
     Part("cache", "The cache", 40, ["benchmarks.cache"]),
     Part(
         "cached_tasks",
@@ -142,4 +144,11 @@ PARTS = [
     Part("regret", "The choice of a backend", 300, ["benchmarks.regret"], is_usual=False),
     Part("history", "The monitor's memory", 120, ["benchmarks.monitoring memory"], is_usual=False),
     Part("pretrained", "A pretrained model", 120, ["benchmarks.ml_batches --pretrained"], is_usual=False),
+    Part(
+        "serving_minilm",
+        "MiniLM behind HTTP",
+        90,
+        ["benchmarks.serving http-minilm overload-minilm"],
+        is_usual=False,
+    ),
 ]

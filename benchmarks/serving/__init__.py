@@ -1,0 +1,1 @@
+"""Pools of actors that serve many callers, beside bare processes and mosec."""
