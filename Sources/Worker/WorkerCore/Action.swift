@@ -32,6 +32,8 @@ package enum Action: Hashable, Sendable, BitwiseCopyable {
     /// Send an outcome that the worker itself produces, and release the attempt. If an executor's death or
     /// failed start is the cause, it is named.
     case conclude(AttemptHandle, OutcomeStatus, OutcomeReason, ExecutorIndex?)
+    /// Send the outcome of a stopped call of an actor, which still runs in this executor. Keep the attempt.
+    case answerEarly(AttemptHandle, timedOut: Bool, ExecutorIndex)
     /// Release the attempt without telling anyone.
     case forget(AttemptHandle)
     /// A drain has finished and no attempts are left: send a goodbye.

@@ -79,6 +79,8 @@ struct Attempt: Sendable, BitwiseCopyable {
     var request = PendingRequest.none
     var startState = StartState.assumed
     var reportedStarted = false
+    /// Whether the scheduler has its outcome although it still runs; see `EarlyAnswers.swift`.
+    var isAnswered = false
     var rank: Int8 = 0
     /// See `AttemptOrder.isCounted`.
     var isCounted = false

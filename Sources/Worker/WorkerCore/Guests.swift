@@ -45,7 +45,8 @@ extension WorkerStateMachine {
     /// The guests that count as running.
     package func runningGuests() -> [AttemptID] {
         hosts.compactMap { $0 }.flatMap { rows($0.running) }.compactMap {
-            if case .asked = attempts[$0].startState { nil } else { attempts[$0].id }
+            if case .asked = attempts[$0].startState { return nil }
+            return attempts[$0].isAnswered ? nil : attempts[$0].id
         }
     }
 
@@ -241,7 +242,7 @@ extension WorkerStateMachine {
         guard let executor = executor(ofGuest: index) else { return }
         let deadline = now + attempts[index].grace
         attempts[index].phase = .guest(.stopping(deadline: deadline))
-        self[hostOf: index].timersDue = min(self[hostOf: index].timersDue, deadline)
+        self[hostOf: index].timersDue = min(self[hostOf: index].timersDue, deadline, answerDue(index))
         actions.append(
             .stop(attempts.handle(index), in: executor, timedOut: attempts[index].request == .timeOut))
     }
@@ -307,8 +308,9 @@ extension WorkerStateMachine {
                 }
             }
             guard case .guest(.stopping(let deadline)) = attempts[index].phase else { continue }
+            if now >= answerDue(index) { answerEarly(index, in: executor, into: &actions) }
             if now < deadline {
-                next = min(next, deadline)
+                next = min(next, deadline, answerDue(index))
             } else {
                 kill(executor, .stop, because: pipelineSlot(of: host.attempt), into: &actions)
             }

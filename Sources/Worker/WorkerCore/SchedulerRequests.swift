@@ -60,7 +60,8 @@ extension WorkerStateMachine {
         case .killed:
             request(.drop, for: index)
         case .guest:
-            attempts[index].grace = min(attempts[index].grace, Limits.cancelGrace)
+            // An actor has other callers, who must not lose it because this one has left.
+            if !isActor(index) { attempts[index].grace = min(attempts[index].grace, Limits.cancelGrace) }
             ask(guest: index, to: .drop, now: now, into: &actions)
         case .free:
             break

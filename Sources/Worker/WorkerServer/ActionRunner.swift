@@ -30,7 +30,7 @@ extension WorkerLoop {
         case .stop(let handle, let executor, let timedOut):
             ask(.stop, handle, executor, flags: timedOut ? 1 : 0)
             if core.kind(of: executor) == .python, let id = core.id(of: handle) {
-                selfWatch.stacks.noteStop(of: id, now: now)
+                selfWatch.stacks.noteStop(of: id, isUrgent: core.isAnsweredEarly(handle), now: now)
             }
         case .probe(let handle, let executor):
             guard let process = executors[executor] else { break }
@@ -46,6 +46,10 @@ extension WorkerLoop {
         case .conclude(let handle, let status, let reason, let executor):
             conclude(handle, status, reason, executor)
             release(handle)
+        case .answerEarly(let handle, let timedOut, let executor):
+            conclude(
+                handle, timedOut ? .timedOut : .cancelled, timedOut ? .executionTimeout : .clientRequest,
+                executor, detail: configuration.describeEarlyAnswer(timedOut: timedOut))
         case .forget(let handle): release(handle)
         case .leave: if case .draining(let deadline) = stage { stage = .handingOver(deadline: deadline) }
         }
@@ -113,7 +117,8 @@ extension WorkerLoop {
     // MARK: To the scheduler
 
     private func conclude(
-        _ handle: AttemptHandle, _ status: OutcomeStatus, _ reason: OutcomeReason, _ executor: ExecutorIndex?
+        _ handle: AttemptHandle, _ status: OutcomeStatus, _ reason: OutcomeReason, _ executor: ExecutorIndex?,
+        detail: String? = nil
     ) {
         let attempt = values[handle].id
         let process = executor.flatMap { executors[$0] }
@@ -127,8 +132,9 @@ extension WorkerLoop {
                 parts.append((.traceback, Array(stack.utf8)))
             }
         }
-        let detail = configuration.describe(
-            status, reason, attempt, process, startError: executor.flatMap { executors.startErrors[$0] })
+        let startError = executor.flatMap { executors.startErrors[$0] }
+        let detail =
+            detail ?? configuration.describe(status, reason, attempt, process, startError: startError)
         if reason == .initializerFailed, let executor {
             definitions.breakSession(attempt.task.session, core.kind(of: executor), because: detail, now: now)
         }

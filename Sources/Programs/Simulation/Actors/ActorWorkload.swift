@@ -129,6 +129,7 @@ final class ActorWorkload: Workload {
         run.after(task.runTime) {
             switch task.behaviour {
             case .raises: run.finish(.exception)
+            case _ where task.isActor && task.starts > 1 && run.id.number % 3 == 2: run.finish(.exception)
             // An actor that kills each of its processes, and may always start again, would never end.
             case _ where task.isActor: run.beginHosting()
             case .killsExecutor: run.executor?.die()

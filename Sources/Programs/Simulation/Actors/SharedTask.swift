@@ -30,6 +30,7 @@ final class SharedTask: ClientTask {
 
     // For an actor:
     private var runs: [Run] = []
+    private var isOrdered = true
     /// The last of its attempts that has answered, and the epoch in which it has.
     private var answeredBy: (epoch: UInt64, attempt: UInt32) = (0, 0)
     /// By attempt and caller, the last call that has started. Under attempt 0, the last that has answered.
@@ -58,9 +59,12 @@ final class SharedTask: ClientTask {
                 Field("actor", .string("")), Field("concurrency", .unsigned(concurrency)),
                 Field("restarts", .unsigned(UInt64(restarts))), Field("actor_yields", .flag(restarts == 0)),
             ]
+            isOrdered = world.random.happens(850)
+            if !isOrdered { options.append(Field("actor_unordered", .flag(true))) }
         case .call(let actor):
             (isIdempotent, hasTimeout) = (world.random.happens(200), world.random.happens(30))
             options = [Field("actor_call", .string("\(actor.id)"))]
+            if world.random.happens(300) { options.append(Field("grace_ms", .unsigned(1_000))) }
         }
         if hasTimeout { options.append(Field("timeout_ms", .unsigned(1_000))) }
     }
@@ -75,6 +79,7 @@ final class SharedTask: ClientTask {
     /// Whether somebody has asked for its end, or its client may be gone.
     var isUnwanted: Bool { isCancelled || client.hasLeft || client.wasLost }
     private var hasLostProcess: Bool { runs.contains { !$0.isRunning } }
+    private var mayBeOvertaken: Bool { actor?.isOrdered == false && !dependencies.isEmpty }
     var mayBeOver: Bool { mayHaveEnded || isUnwanted }
 
     /// That of a call may be too large for a direct answer, and also large enough to be an object.
@@ -110,6 +115,7 @@ final class SharedTask: ClientTask {
         }
         // A new leader runs a call again whose submission the store lacks.
         if starts > 1, world.epoch > 1 { return }
+        if mayBeOvertaken { return }
         world.expect(actor.isNext(id, in: host.number), "the calls of one caller start out of order", id)
     }
 
@@ -137,7 +143,7 @@ final class SharedTask: ClientTask {
             isDirect || host.number >= actor.answeredBy.attempt, "an actor answers from two places", id)
         actor.answeredBy.attempt = max(actor.answeredBy.attempt, host.number)
         // Later calls do not wait while an object gets its second copy.
-        guard case .actor(1, _) = actor.role, madeObjectIn != attempt else { return }
+        guard case .actor(1, _) = actor.role, madeObjectIn != attempt, !mayBeOvertaken else { return }
         world.expect(actor.isNext(id, in: 0), "the calls of one caller answer out of order", id)
     }
 

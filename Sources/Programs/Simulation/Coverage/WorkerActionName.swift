@@ -3,7 +3,7 @@ import WorkerCore
 /// The cases of the worker core's `Action`.
 enum WorkerActionName: UInt8, CaseIterable {
     case start, send, retire, retract, stop, probe, kill, reportReturned, reportStarted, conclude, forget,
-        leave
+        leave, answerEarly
 
     init(_ action: Action) {
         switch action {
@@ -17,6 +17,7 @@ enum WorkerActionName: UInt8, CaseIterable {
         case .reportReturned: self = .reportReturned
         case .reportStarted: self = .reportStarted
         case .conclude: self = .conclude
+        case .answerEarly: self = .answerEarly
         case .forget: self = .forget
         case .leave: self = .leave
         }

@@ -14,8 +14,9 @@ package enum Sharing: Hashable, Sendable, BitwiseCopyable {
     /// A guest of the pool for these options, as far as they concern the process.
     case pooled(options: UInt32, HostKind)
     /// The host of an actor. If it `yields`, a long call may end early for the next one, so it has to see
-    /// that.
-    case actor(concurrency: UInt32, restarts: UInt16, keepsSlot: Bool, yields: Bool = false)
+    /// that. Unless it `isOrdered`, a call that waits for a value does not hold up the later ones.
+    case actor(
+        concurrency: UInt32, restarts: UInt16, keepsSlot: Bool, yields: Bool = false, isOrdered: Bool = true)
     /// A guest of this actor.
     case call(TaskID)
 }
@@ -101,7 +102,12 @@ struct GuestGroup {
     var restartsLeft: UInt16 = 0
     var keepsSlot = false
     var yields = false
+    var isOrdered = true
     var endedCalls: UInt64 = 0
+    var hasMoved = false
+    /// The attempts in a row that have ended without serving a call, and when the last one did.
+    var setbacks = 0
+    var lastSetback = Instant.origin
 
     var isActor: Bool { if case .actor = key { true } else { false } }
     var queued: Int { queues.reduce(0) { $0 + $1.guests.count } }

@@ -12,12 +12,13 @@ extension Scheduler {
             shared.join(task, as: .guest, .pool(id.session, options: options, tasks[task].requirement))
             shared[groupOf: task].kind = kind
             tasks[task].lane = .none
-        case .actor(let concurrency, let restarts, let keepsSlot, let yields):
+        case .actor(let concurrency, let restarts, let keepsSlot, let yields, let isOrdered):
             shared.join(task, as: .host, .actor(id))
             shared[groupOf: task].kind.concurrency = concurrency
             shared[groupOf: task].restartsLeft = restarts
             shared[groupOf: task].keepsSlot = keepsSlot
             shared[groupOf: task].yields = yields
+            shared[groupOf: task].isOrdered = isOrdered
         case .call(let actor):
             shared.join(task, as: .guest, .actor(actor))
             tasks[task].lane = .none
@@ -64,7 +65,8 @@ extension Scheduler {
                     if isSuspended(handle.row) { return .none }
                     if stored.missing == 0 || !waitIfValueIsMissing(handle.row) { return handle.row }
                     continue
-                case .waiting, .delayed: if shared.groups[group].isActor { return .none }
+                case .waiting, .delayed:
+                    if shared.groups[group].isActor, shared.groups[group].isOrdered { return .none }
                 case .assigned where shared[handle.row].isUnconfirmed: return .none
                 case .vacant, .following, .recording, .assigned, .inside, .ended, .settled: break
                 }

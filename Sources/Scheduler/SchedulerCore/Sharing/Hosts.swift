@@ -92,17 +92,6 @@ extension Scheduler {
         }
     }
 
-    /// Whether the actor gets another attempt after it has lost one. If so, the restart is counted.
-    private mutating func restarts(_ host: TaskRow) -> Bool {
-        guard tasks[host].flags.isDisjoint(with: .unwanted), shared[groupOf: host].restartsLeft > 0 else {
-            return false
-        }
-        shared[groupOf: host].restarts += 1
-        if shared[groupOf: host].restartsLeft < .max { shared[groupOf: host].restartsLeft -= 1 }
-        counters.repeated += 1
-        return true
-    }
-
     // MARK: Pools
 
     private mutating func tendPool(_ group: Int, now: Instant, into actions: inout [Action]) {
@@ -240,9 +229,8 @@ extension Scheduler {
         }
         let wasMoved = shared[host].isLeaving && tasks[host].flags.isDisjoint(with: .unwanted)
         shared[host].isLeaving = false
-        let hasDied =
-            report.status == .lost && [.executorCrashed, .memoryLimit, .workerLost].contains(report.reason)
-        guard wasMoved || hasDied && restarts(host) else { return false }
+        guard wasMoved else { return restart(host, after: report, now: now) }
+        shared[groupOf: host].hasMoved = true
         requeue(host, now: now)
         return true
     }
@@ -258,6 +246,7 @@ extension Scheduler {
         if !tasks[host].flags.isDisjoint(with: .unwanted) {
             concludeUnwanted(host, now: now, into: &actions)
         } else if wasMoved || restarts(host) {
+            if wasMoved { shared[groupOf: host].hasMoved = true }
             requeue(host, now: now)
         } else {
             conclude(host, .lost, .workerLost, now: now, into: &actions)

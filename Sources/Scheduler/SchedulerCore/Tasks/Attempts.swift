@@ -35,6 +35,7 @@ extension Scheduler {
         if backends.isInUse, !isHost, !tasks[task].isGuest { judgeBackend(task, report, now: now) }
         let sequel = isHost ? sequelOfHost(task, report) : sequel(task, report)
         if report.mayHaveCalled, sequel != .commit || isHost { noteRun(of: task, into: &actions) }
+        if tasks[task].isGuest, report.status != .cancelled { noteServed(guest: task) }
         settleShare(task, report)
         moveFollowerAside(task)
         unhold(task)

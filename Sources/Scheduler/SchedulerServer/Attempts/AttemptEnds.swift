@@ -187,6 +187,7 @@ final class AttemptEnds: Part {
         if ended.report.lacksExecutor, !wasFailing, verdict == .dropped {
             logger.warning("worker paused: \(ended.outcome.detail())")
         }
+        if verdict == .dropped, core.sharesExecutors, head.status != .cancelled { logRestart(after: ended) }
         if verdict != .stale {
             if let worker = peers.worker(ended.report.worker) { worker.lastAttemptEnd = now }
             if ended.hasOutput {
@@ -213,6 +214,20 @@ final class AttemptEnds: Part {
             storeRecomputed(ended.outcome, of: task)
         }
         return true
+    }
+
+    /// Nobody else hears of an attempt of an actor that starts again.
+    @inline(never) private func logRestart(after ended: EndedAttempt) {
+        guard let actor = core.actor(ended.report.task), !ended.report.lacksExecutor else { return }
+        let summary = ended.outcome.exceptionSummary()
+        let raised = summary?["class"]?.string.map { "\($0): \(summary?["message"]?.string ?? "")" }
+        logger.warning(
+            raised == nil
+                ? "an actor has died, and starts again" : "an actor cannot restart, and tries again",
+            metadata: [
+                "actor": "\(ended.head.attempt.task)", "type": "\(displayName(of: tasks[ended.report.task]))",
+                "restarts": "\(actor.restarts)", "why": "\(raised ?? ended.outcome.detail())",
+            ])
     }
 
     /// Replaces an outcome whose attachments were dropped by a failure. Its value would be wrong.

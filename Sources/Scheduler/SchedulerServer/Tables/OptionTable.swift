@@ -167,6 +167,9 @@ struct OptionTable {
             }
         }
         if let refusal = options.driverRefusal ?? options.settleSharing() { return .failure(refusal) }
+        if options.sharing.callee != nil, !fields.contains(where: { $0.name == "grace_ms" }) {
+            options.graceMilliseconds = Limits.actorCallGraceMilliseconds
+        }
         if options.placement.backendOptions.isEmpty { return .success(options) }
         if ["", BackendTable.native].contains(options.placement.backend) {
             let message = "backend_options are those of another engine: name it with the option backend"
@@ -202,7 +205,8 @@ struct OptionTable {
         case "idempotent": options.idempotent = try expect(field, field.flag, "true or false")
         case "mode": (options.mode, options.sharing.usesThreads) = (try mode(field), field.string == "thread")
         case "concurrency": try options.sharing.read(field)
-        case "actor", "actor_about", "actor_yields", "restarts", "actor_call": try options.sharing.read(field)
+        case "actor", "actor_about", "actor_yields", "actor_unordered", "restarts", "actor_call":
+            try options.sharing.read(field)
         case "name": options.name = try expect(field, field.string, "text")
         case "priority": options.priority = try priority(field)
         case "quiet": options.quiet = try expect(field, field.flag, "true or false")

@@ -11,6 +11,9 @@ extension Limits {
     static let endedActorsKept = 1_024
     /// The actors that a message names as the reason for a wait. More would not be read.
     static let holdersNamedMax = 5
+    /// The default grace of a call of an actor. Killing the actor costs all its callers, so one slow step of
+    /// compiled code must not do that. The caller is answered long before.
+    static let actorCallGraceMilliseconds: UInt32 = 60_000
 }
 
 /// The options with which a task shares an executor.
@@ -22,6 +25,7 @@ struct SharingRequest: Hashable, Sendable {
     var about = ""
     var restarts: UInt16 = 0
     var yields = false
+    var isOrdered = true
     /// For a call, its actor.
     var callee: TaskID?
 
@@ -44,6 +48,7 @@ struct SharingRequest: Hashable, Sendable {
             actor = try OptionTable.expect(field, isID ? nil : name, "a name that does not look like an id")
         case "actor_about": about = try text(Limits.actorAboutBytesMax)
         case "actor_yields": yields = try OptionTable.expect(field, field.flag, "true or false")
+        case "actor_unordered": isOrdered = try !OptionTable.expect(field, field.flag, "true or false")
         case "restarts":
             restarts = UInt16(
                 clamping: try OptionTable.expect(field, field.unsigned, "a whole number from 0"))
@@ -90,7 +95,8 @@ extension SubmitOptions {
         if sharing.actor != nil {
             return .actor(
                 concurrency: sharing.concurrency, restarts: sharing.restarts,
-                keepsSlot: placement.resources["cpu"] ?? 0 > 0, yields: sharing.yields)
+                keepsSlot: placement.resources["cpu"] ?? 0 > 0, yields: sharing.yields,
+                isOrdered: sharing.isOrdered)
         }
         let mode: ExecutionMode = sharing.usesThreads ? .threadHost : .asyncioHost
         let host = HostKind(executor: kind, mode: mode, concurrency: sharing.concurrency)

@@ -8,6 +8,8 @@ extension Limits {
     fileprivate static let stackDelayAfterStop = Interval.milliseconds(50)
     /// For each of the two ways of asking, so that a user has an answer within a second.
     fileprivate static let stackAnswerTimeout = Interval.milliseconds(350)
+    /// The same for a call whose outcome is reported early, so that the outcome has the stack.
+    fileprivate static let urgentStackAnswerTimeout = Interval.milliseconds(150)
     /// Thousands of coroutines may be stopped at once.
     fileprivate static let stacksOfStopsMax = 256
 }
@@ -19,6 +21,7 @@ struct StackRequests {
         /// What the executor was last sent.
         var asked: DebugMessage.Kind?
         var due: Instant
+        var patience = Limits.stackAnswerTimeout
     }
 
     /// The number of a request whose answer is kept for the error of the attempt.
@@ -34,11 +37,12 @@ struct StackRequests {
     }
 
     /// If the attempt does not stop, its executor is killed, and can then tell nothing any more.
-    mutating func noteStop(of attempt: AttemptID, now: Instant) {
+    mutating func noteStop(of attempt: AttemptID, isUrgent: Bool, now: Instant) {
         guard open.count < Limits.stacksOfStopsMax else { return }
         add(
             DebugMessage(.stackRequest, attempt, number: Self.afterStop), at: now + Limits.stackDelayAfterStop
         )
+        if isUrgent { open[open.count - 1].patience = Limits.urgentStackAnswerTimeout }
     }
 
     func stackAtStop(of attempt: AttemptID) -> String? { kept.last { $0.attempt == attempt }?.text }
@@ -63,7 +67,7 @@ struct StackRequests {
             }
             let kind: DebugMessage.Kind = request.asked == nil ? .stackRequest : .dumpRequest
             process.write(question.reply(kind))
-            open.append(Request(question: question, asked: kind, due: now + Limits.stackAnswerTimeout))
+            open.append(Request(question: question, asked: kind, due: now + request.patience))
         }
         wakeUp = open.reduce(.distantFuture) { min($0, $1.due) }
     }

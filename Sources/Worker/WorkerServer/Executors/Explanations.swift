@@ -44,6 +44,12 @@ extension WorkerConfiguration {
         }
     }
 
+    func describeEarlyAnswer(timedOut: Bool) -> String {
+        (timedOut ? "Its time was up" : "Cancelled")
+            + "; it has not stopped yet. Its actor on worker \(name) goes on when it has, and is killed only "
+            + "if that takes longer than the call's grace."
+    }
+
     func whyKilled(_ cause: KillCause) -> String {
         func seconds(_ limit: Interval) -> String {
             let tenths = limit.nanoseconds / 100_000_000

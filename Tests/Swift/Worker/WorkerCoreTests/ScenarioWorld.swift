@@ -191,6 +191,8 @@ struct ScenarioWorld: ~Copyable {
         case .conclude(let handle, let status, let reason, let executor):
             let cause = executor.map { " because of e\($0.rawValue)" } ?? ""
             return "conclude \(name(handle)) \(status) \(reason)\(cause)"
+        case .answerEarly(let handle, let timedOut, _):
+            return "answer \(name(handle)) early as \(timedOut ? "timedOut" : "cancelled")"
         case .forget(let handle): return "forget \(name(handle))"
         case .leave: return "leave"
         }

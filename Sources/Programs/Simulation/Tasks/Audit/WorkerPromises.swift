@@ -137,7 +137,7 @@ final class WorkerAudit {
             judgeLoss(of: task, reason, because: executor.flatMap { worker[$0] })
         case .leave: if !carried.isEmpty { complain("leaves and has an attempt", nil) }
         case .start(let executor): judgeStart(of: executor, loop.core.kind(of: executor))
-        case .retract, .probe, .reportReturned, .reportStarted, .forget: return
+        case .retract, .probe, .reportReturned, .reportStarted, .answerEarly, .forget: return
         }
     }
 
