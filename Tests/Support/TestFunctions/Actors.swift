@@ -26,6 +26,7 @@ private actor Counter {
 
 private func registerMethods(_ actor: inout ActorRegistration<Counter>) {
     actor.method("add") { (counter: isolated Counter, amount: Int) in counter.add(amount) }
+    actor.method("addEach") { (counter: isolated Counter, amounts: [Int]) in amounts.map { counter.add($0) } }
     actor.method("get") { (counter: isolated Counter) in counter.total }
     actor.method("note") { (counter: isolated Counter, number: Int) in counter.notes.append(number) }
     actor.method("notes") { (counter: isolated Counter) in counter.notes }

@@ -141,7 +141,10 @@ extension Client {
     ///
     /// - Throws: the same errors as `memory`. A detached client also throws the first refusal since the last
     ///   call, because its batch lacks that task.
-    public func flush() async throws { try await lease.session.flush() }
+    public func flush() async throws {
+        for pool in lease.session.busyPools { pool.sendWaitingCalls() }
+        try await lease.session.flush()
+    }
 
     package func sessions(_ verb: BatchRequest.Verb, _ name: String) async throws -> [BatchSession] {
         let report = try await lease.session.ask(for: BatchReport.self) {

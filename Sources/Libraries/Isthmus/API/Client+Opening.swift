@@ -30,7 +30,7 @@ extension Client {
         var settings = try configuration.settings()
         var cluster: EmbeddedCluster?
         if configuration.address == nil {
-            let started = try await configuration.start(installsPackages: settings.shipment.packages != nil)
+            let started = try await configuration.start(packages: settings.shipment.packages)
             (cluster, settings.address) = (started, started.address)
         }
         try await self.init(settings, cluster: cluster)
@@ -132,12 +132,12 @@ extension Client.Configuration {
             durability: durability, shipment: shipment, logger: logger)
     }
 
-    fileprivate func start(installsPackages: Bool) async throws -> EmbeddedCluster {
+    fileprivate func start(packages request: String?) async throws -> EmbeddedCluster {
         let operations = [
             "on": cluster.on != nil, "autoscale": cluster.autoscale != nil, "dashboard": cluster.dashboard,
         ]
         let needs = ClusterCommand.Needs(
-            python: cluster.python, installsPackages: installsPackages,
+            python: cluster.python, packages: request,
             operations: operations.filter(\.value).keys.sorted(), logger: logger)
         let command = try await ClusterCommand.find(binary: cluster.binary, for: needs)
         return try await EmbeddedCluster.start { () throws(IsthmusError) in

@@ -56,6 +56,8 @@ extension IsthmusError {
         public static let closed = Code(rawValue: "closed")
         /// A command has ended with a status other than 0. The case of the error is `swift`.
         public static let commandFailed = Code(rawValue: "commandFailed")
+        /// The most calls wait in a pool already, so a server should answer 503. The case is `refused`.
+        public static let poolFull = Code(rawValue: "poolFull")
     }
 
     /// The kind of this failure without its details, for comparisons, logs and metrics.
@@ -73,7 +75,7 @@ extension IsthmusError {
         case .valueLost: .valueLost
         case .initializerFailed: .initializerFailed
         case .dependencyFailed: .dependencyFailed
-        case .refused: .refused
+        case .refused(let failure): failure.isOfFullPool ? .poolFull : .refused
         case .limit: .limit
         case .argumentNotEncodable: .argumentNotEncodable
         case .resultNotDecodable: .resultNotDecodable

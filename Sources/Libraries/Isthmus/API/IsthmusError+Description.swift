@@ -80,6 +80,8 @@ extension TaskFailure: CustomStringConvertible {
     /// `task 0123456789abcdef-17 (math:hypot), attempt 2 on worker fedcba9876543210`
     public var description: String {
         let place = worker.isEmpty ? "" : ", attempt \(attempt) on worker \(worker)"
+        // A call that has ended in its pool was never a task.
+        if task.isEmpty { return "a call of \(function)" }
         return "task \(task)\(function.isEmpty ? "" : " (\(function))")\(place)"
     }
 

@@ -156,4 +156,5 @@ public struct TaskFailure: Sendable, Hashable {
     public let output: String
     /// Where its Python code was when its timeout passed or its executor crashed; empty otherwise.
     public internal(set) var stack = ""
+    var isOfFullPool = false
 }

@@ -8,13 +8,16 @@ package import Wire
 public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     let handle: TaskHandle
 
-    /// The task's id, as `isthmus explain` takes it.
-    public var id: String { handle.entry.id.description }
+    /// The task's id, as `isthmus explain` takes it. A call of a pool with `serving` has that of the task in
+    /// which an actor has taken it, and until then an empty one.
+    public var id: String { handle.task?.description ?? "" }
 
     /// Whether the task has ended, successfully or not.
     public var isDone: Bool {
         if handle.entry.end != nil { return true }
-        if case .call = handle.entry.options.role { handle.session.watchDirectAnswer(to: handle.entry.id) }
+        if case .call = handle.entry.options.role {
+            handle.session.watchDirectAnswer(to: handle.ticket?.firstTask ?? handle.entry.id)
+        }
         return false
     }
 
@@ -77,7 +80,9 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     /// - Throws: `ServiceError` if the scheduler is of an earlier release; `IsthmusError` if the client is
     ///   closed or has lost its session.
     public func stack() async throws -> String {
-        if isDone { return "Task \(id) has ended.\n" }
+        if isDone { return "Task \(self.id) has ended.\n" }
+        let id = id
+        if id.isEmpty { return "The call waits in its pool.\n" }
         let endpoint = ServiceEndpoint(handle.session, DebugMessage.service, id, isOfTasks: false)
         return try await endpoint.call("stack").decoded()
     }
@@ -87,7 +92,7 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     /// - Parameter running: whether to stop the task if it is already running. This raises an exception
     ///   inside a Python function, or cancels the `Task` of a Swift function; after the grace period, the
     ///   executor is killed. If false, the task ends as cancelled only if its function was never called.
-    public func cancel(running: Bool = true) { handle.session.cancel(handle.entry.id, running: running) }
+    public func cancel(running: Bool = true) { handle.cancel(running: running) }
 
     /// This task as an element of an array or dictionary that is an argument.
     public var argument: TaskArgument { TaskArgument(self) }

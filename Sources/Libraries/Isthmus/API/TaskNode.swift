@@ -120,7 +120,7 @@ struct GraphSubmission: ~Copyable {
         var tasks: [TaskHandle] = []
         for dependency in node.call.dependencies {
             switch dependency {
-            case .task(let handle): tasks.append(handle)
+            case .task(let handle): tasks.append(try await handle.dependency())
             case .node(let needed): tasks.append(submitted[needed.place]!)
             case .object(let object, let reader): tasks.append(try await object.submitCopy(for: reader))
             }

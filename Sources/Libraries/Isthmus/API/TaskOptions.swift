@@ -9,7 +9,8 @@ public struct TaskOptions: Hashable, Sendable {
     /// The time from submission to outcome, including waiting and all attempts. After that, the task is
     /// stopped or never started, and fails with `IsthmusError.deadlineExceeded`.
     public var deadline: Duration?
-    /// How long a stopped task may clean up before its executor is killed.
+    /// How long a stopped task may clean up before its executor is killed. Nil: 1 s. A call of an actor then
+    /// has 60 s, but its caller does not wait for that.
     public var grace: Duration?
     /// Whether, when and how often the task runs again after its function raised or threw.
     public var retries: Retries
@@ -45,6 +46,10 @@ public struct TaskOptions: Hashable, Sendable {
     var isStream = false
     /// The task is a Python interpreter, or one of its calls.
     var isOfInterpreter = false
+    /// The task only shows a pool that its actor is ready.
+    var isProbe = false
+    /// For an actor: whether a call that waits for a value holds up the later ones.
+    var keepsOrder = true
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(
@@ -126,6 +131,7 @@ public struct TaskOptions: Hashable, Sendable {
             fields.append(Field("restarts", .unsigned(UInt64(restarts)), matters: true))
             fields.append(Field("actor_about", .string(about), matters: true))
             if isOfInterpreter { fields.append(Field("actor_yields", .flag(true), matters: true)) }
+            if !keepsOrder { fields.append(Field("actor_unordered", .flag(true), matters: true)) }
         case .call(let actor): fields.append(Field("actor_call", .string(actor), matters: true))
         case nil: break
         }

@@ -81,6 +81,11 @@ struct ReceivedOutcome: Sendable {
     /// The task has a value that was not sent with the outcome, because it is large and had not been
     /// requested.
     let isLeft: Bool
+    /// For a call that was part of a batch, in place of the value.
+    var share: BatchShare?
+
+    /// Empty for a call that has ended in its pool.
+    private var task: String { head.attempt.task.session.rawValue == 0 ? "" : head.attempt.task.description }
 
     func text(_ kind: OutcomePart) -> String {
         parts.first { $0.kind == kind }.map { String(decoding: $0.bytes.array, as: UTF8.self) } ?? ""
@@ -94,7 +99,7 @@ struct ReceivedOutcome: Sendable {
     func failure(of entry: TaskEntry, detail: String? = nil) -> TaskFailure {
         let ran = head.worker.rawValue != 0
         return TaskFailure(
-            task: head.attempt.task.description, function: entry.function.description,
+            task: task, function: entry.function.description,
             attempt: Int(head.attempt.number), worker: ran ? head.worker.description : "",
             detail: Remedies.inSwift(detail ?? self.detail), output: text(.standardError).lastLines(20))
     }
@@ -103,7 +108,7 @@ struct ReceivedOutcome: Sendable {
         let hasRun = head.worker.rawValue != 0
         let estimate = Int64(head.estimatedMicroseconds)
         return TaskOutcome(
-            task: head.attempt.task.description, status: status, attempt: Int(head.attempt.number),
+            task: task, status: status, attempt: Int(head.attempt.number),
             worker: hasRun ? head.worker.description : "", backend: hasRun ? backend : "",
             choice: hasRun ? choice : nil, estimate: estimate == 0 ? nil : .microseconds(estimate),
             waited: .microseconds(Int64(head.waitedMicroseconds)),
@@ -260,6 +265,7 @@ struct ReceivedOutcome: Sendable {
     /// The decoded value, before it is converted to a Swift type.
     func neutralValue(of entry: TaskEntry) throws(IsthmusError) -> NeutralValue {
         if let error = error(of: entry) { throw error }
+        if let share { return share.value }
         guard let part = parts.first(where: { $0.kind == .value }) else {
             throw unreadable("There is no value", nil, entry)
         }

@@ -7,8 +7,7 @@ extension Limits {
     static let unlimitedRestarts = Int(UInt16.max)
     /// A pool makes an executor process and a set of options for each actor.
     static let poolSizeMax = 1_024
-    /// The calls that the map of a pool sends ahead for each running one. More would bind calls to an actor
-    /// long before it is free; fewer would let it idle during a round trip.
+    /// The elements that the map of a pool reads ahead for each running call, so that no actor idles.
     static let poolCallsAhead = 4
 }
 
@@ -30,6 +29,8 @@ public struct ActorOptions: Hashable, Sendable {
     public var placement: TaskOptions.Placement
     /// How long it may take for its last checkpoint before its executor is killed.
     public var grace: Duration?
+    /// Whether a call whose arguments are unfinished tasks holds up the later calls of its client.
+    public var keepsOrder = true
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(
@@ -45,6 +46,18 @@ public struct ActorOptions: Hashable, Sendable {
         self.resources = resources
         self.placement = placement
         self.grace = grace
+    }
+
+    /// Makes options that also say whether calls keep their order.
+    public init(
+        name: String? = nil, restarts: Int = 0, concurrency: Int = 1, outlivesClient: Bool = false,
+        repeatsCalls: Bool = false, resources: TaskOptions.Resources = .init(),
+        placement: TaskOptions.Placement = .init(), grace: Duration? = nil, keepsOrder: Bool
+    ) {
+        self.init(
+            name: name, restarts: restarts, concurrency: concurrency, outlivesClient: outlivesClient,
+            repeatsCalls: repeatsCalls, resources: resources, placement: placement, grace: grace)
+        self.keepsOrder = keepsOrder
     }
 
     /// The options of the task that runs the constructor, and then keeps the executor for the calls.
@@ -68,6 +81,7 @@ public struct ActorOptions: Hashable, Sendable {
         var options = TaskOptions(
             grace: grace, resources: resources, placement: placement, name: about.type,
             concurrency: concurrency)
+        options.keepsOrder = keepsOrder
         options.role = .host(
             name: name ?? "", restarts: min(restarts, Limits.unlimitedRestarts), about: about.text)
         return options

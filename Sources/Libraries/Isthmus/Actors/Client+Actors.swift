@@ -105,9 +105,7 @@ extension ClientSession {
         let drained = state.withLock { state -> [Waiter<Void>] in
             guard let unfinished = state.entries.removeValue(forKey: task.sequence) else { return [] }
             state.credit.giveBack(unfinished.bytes)
-            guard state.entries.isEmpty, state.left.asked == 0 else { return [] }
-            defer { state.drained = [] }
-            return state.drained
+            return state.takeDrained()
         }
         for waiter in drained { waiter.give(()) }
     }

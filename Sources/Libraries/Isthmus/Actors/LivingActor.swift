@@ -44,6 +44,8 @@ struct LivingActor<Instance: Actor>: HostedActor {
     func call(_ arguments: CallArguments, entered: @Sendable () -> Void) async throws -> NeutralValue {
         let name = arguments.positional.first?.string ?? ""
         guard let method = registration.methods[name] else {
+            // The probe of a pool.
+            if arguments.positional == [.string("")] { return .null }
             let offered = registration.methods.keys.sorted().joined(separator: ", ")
             throw MethodNotFound(
                 description: "the actor \(registration.name) has no method \"\(name)\"; it has: \(offered)")

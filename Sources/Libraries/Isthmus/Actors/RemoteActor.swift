@@ -16,8 +16,8 @@ public struct RemoteActor: Sendable {
     var boundClient: Client?
     /// While it is held, the cluster keeps the exception of a constructor for the calls.
     var host: TaskHandle?
-    /// Tells a pool of each call.
-    var submitted: (@Sendable (TaskEntry) -> Void)?
+    /// Nil unless a pool has made the handle.
+    var pool: PoolRole?
 
     /// The name of its Python class, or the one under which the Swift actor is registered.
     public var type: String { about.type }
@@ -50,19 +50,44 @@ public struct RemoteActor: Sendable {
         var encoder = CallEncoder(submission.function)
         try encoder.append(method)
         for argument in repeat each arguments { try encoder.append(argument) }
+        return RemoteTask(handle: try await submit(submission, options, &encoder, keywords, areLists: false))
+    }
+
+    /// - Parameters:
+    ///   - encoder: has the name of the method, and its positional arguments.
+    ///   - areLists: whether the arguments for a batched method are lists already.
+    nonisolated(nonsending) func submit(
+        _ submission: MethodSubmission, _ options: TaskOptions, _ encoder: inout CallEncoder,
+        _ keywords: [String: any Encodable & Sendable], areLists: Bool
+    ) async throws -> TaskHandle {
+        if case .whole(let pool)? = pool {
+            let kind = try pool.members.dispatcher.kind(of: submission.method, options)
+            let arguments = try encoder.finish(keywords, for: kind, areLists: areLists)
+            return try await pool.members.dispatcher.submit(kind, arguments)
+        }
         let call = try encoder.finish(keywords: keywords)
         let lease = if let boundClient { boundClient.lease } else { try await client.lease }
-        let handle = try await lease.session.submit(
-            submission.function, submission.options, call.encoding, dependencies: try call.tasks(),
-            lease: lease)
-        submitted?(handle.entry)
-        return RemoteTask(handle: handle)
+        let checked = try lease.session.check(submission.function, submission.options)
+        return try await submit(checked, call.encoding, try call.tasks(), through: lease)
+    }
+
+    nonisolated(nonsending) func submit(
+        _ call: CheckedCall, _ arguments: NeutralEncoding, _ dependencies: [TaskHandle],
+        through lease: SessionLease
+    ) async throws -> TaskHandle {
+        if case .member(let pool, _)? = pool { pool.sendWaitingCalls() }
+        let handle = try await lease.session.submit(call, arguments, dependencies: dependencies, lease: lease)
+        if case .member(let pool, let replica)? = pool { pool.count(handle.entry, for: replica) }
+        return handle
     }
 
     /// What the actor is doing; nil if it has ended.
     ///
     /// - Throws: `ServiceError`, `IsthmusError.sessionLost` or `closed`, or `CancellationError`.
-    public func status() async throws -> ActorStatus? { try await client.status(ofActor: id) }
+    public func status() async throws -> ActorStatus? {
+        if case .whole(let pool)? = pool { return try await pool.leastBusy.status() }
+        return try await client.status(ofActor: id)
+    }
 
     /// Ends the actor at once. Its running calls are stopped, and the waiting ones fail.
     ///
@@ -70,16 +95,30 @@ public struct RemoteActor: Sendable {
     /// - Throws: the same errors as `status`.
     @discardableResult
     public func kill() async throws -> Bool {
-        try await ServiceEndpoint(try await client, "actors", id).call("kill").decoded()
+        if case .whole(let pool)? = pool {
+            let wasAlive = try await status() != nil
+            try await pool.kill()
+            return wasAlive
+        }
+        return try await ServiceEndpoint(try await client, "actors", id).call("kill").decoded()
     }
 
     /// Stops this client's streams of the actor, waits for its other calls, then ends the actor.
     ///
     /// - Throws: the same errors as `status`.
     public func close() async throws {
+        if case .whole(let pool)? = pool { return try await pool.close() }
+        if case .member(let pool, _)? = pool { pool.sendWaitingCalls() }
+        try await awaitCalls()
+        try await kill()
+    }
+
+    func awaitCalls() async throws {
         let session = try await client.lease.session
         let calls = session.state.withLock { state in
-            state.entries.values.map(\.entry).filter { $0.options.role == .call(actor: id) }
+            state.entries.values.filter { !$0.isProbe }.map(\.entry).filter {
+                $0.options.role == .call(actor: id)
+            }
         }
         for call in calls where call.options.isStream { session.cancel(call.id, running: true) }
         for call in calls {
@@ -92,7 +131,6 @@ public struct RemoteActor: Sendable {
             }
             try Task.checkCancellation()
         }
-        try await kill()
     }
 
     /// The client that submits the calls.
@@ -130,8 +168,6 @@ struct MethodSubmission: Sendable {
     let function: TaskFunction
     let method: String
     let options: TaskOptions
-
-    var leading: [NeutralValue] { [.string(method)] }
 }
 
 extension RemoteActor: Codable {
@@ -150,6 +186,11 @@ extension RemoteActor: Codable {
 
     /// Writes the id and the kind of the actor, but not the client.
     public func encode(to encoder: any Encoder) throws {
+        if case .whole? = pool {
+            let words = "the queue of a pool is in this program: send one of its `actors` instead"
+            throw EncodingError.invalidValue(
+                self, .init(codingPath: encoder.codingPath, debugDescription: words))
+        }
         var fields = encoder.container(keyedBy: CodingKeys.self)
         try fields.encode(id, forKey: .id)
         try fields.encode(about.text, forKey: .about)

@@ -60,16 +60,19 @@ public struct PythonBinding {
     nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
         _ type: Value.Type, in module: Module, _ options: TaskOptions?
     ) async throws -> Value {
-        try await submit(function(in: module.name), [], module.client, options ?? module.options)
+        try await submit(function(in: module.name), module.client, options ?? module.options)
     }
 
     /// Calls a method of an actor, and waits for its value.
     nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
         _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?
     ) async throws -> Value {
-        let submission = try actor.submission(of: name, options ?? TaskOptions())
-        return try await submit(
-            submission.function, [name], actor.client, submission.options, telling: actor.submitted)
+        let options = options ?? TaskOptions()
+        let submission = try actor.submission(of: name, options)
+        var encoder = CallEncoder(submission.function)
+        for argument in try [name] + listed() { try encoder.append(argument) }
+        let handle = try await actor.submit(submission, options, &encoder, named(), areLists: true)
+        return try await RemoteTask<Value>(handle: handle).value
     }
 
     /// Calls an attribute of an object, and returns the value of the result.
@@ -96,9 +99,8 @@ public struct PythonBinding {
     nonisolated(nonsending) public func stream<Item>(
         in actor: RemoteActor, _ options: TaskOptions?
     ) async throws -> RemoteStream<Item> {
-        let submission = try actor.submission(of: name, options ?? TaskOptions())
-        return try await actor.client.startStream(
-            submission.function, [name] + listed(), named(), resumes: false, options: submission.options)
+        try await actor.startStream(
+            name, listed(), named(), resumes: false, options: options ?? TaskOptions())
     }
 
     /// Calls a generator of an object. Each item is made when it is asked for.
@@ -123,25 +125,23 @@ public struct PythonBinding {
         of module: String, _ client: Client, _ options: ActorOptions
     ) async throws -> RemoteActor {
         let constructor = function(in: module)
-        return try await client.createActor(constructor, encoded(for: constructor, []), options)
+        return try await client.createActor(constructor, encoded(for: constructor), options)
     }
 
     private func function(in module: String) -> TaskFunction { .python("\(module):\(name)", hints: true) }
 
     nonisolated(nonsending) private func submit<Value: Decodable & Sendable>(
-        _ function: TaskFunction, _ leading: [any Encodable], _ client: Client, _ options: TaskOptions,
-        telling submitted: (@Sendable (TaskEntry) -> Void)? = nil
+        _ function: TaskFunction, _ client: Client, _ options: TaskOptions
     ) async throws -> Value {
-        let call = try encoded(for: function, leading)
+        let call = try encoded(for: function)
         let handle = try await client.lease.session.submit(
             function, options, call.encoding, dependencies: try call.tasks(), lease: client.lease)
-        submitted?(handle.entry)
         return try await RemoteTask<Value>(handle: handle).value
     }
 
-    private func encoded(for function: TaskFunction, _ leading: [any Encodable]) throws -> EncodedCall {
+    private func encoded(for function: TaskFunction) throws -> EncodedCall {
         var encoder = CallEncoder(function)
-        for argument in try leading + listed() { try encoder.append(argument) }
+        for argument in try listed() { try encoder.append(argument) }
         return try encoder.finish(keywords: named())
     }
 

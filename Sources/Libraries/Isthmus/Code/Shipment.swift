@@ -136,9 +136,12 @@ final class Shipment: Sendable {
     }
 
     /// Reads the files again, and asks for new executors. If this throws, everything stays as it was.
-    func restart(in session: ClientSession) throws(IsthmusError) {
+    /// - Parameter files: in place of those that would be read.
+    func restart(in session: ClientSession, with files: [String: CodeFiles.File]? = nil) throws(IsthmusError)
+    {
         try state.withLock { state throws(IsthmusError) in
-            let (before, now) = (state.files, try sources.read())
+            let before = state.files
+            let now = if let files { files } else { try sources.read() }
             let changed = now.filter { before[$0.key] != $0.value }
             let (number, sent) = (state.restarts + 1, state.sentBytes + Self.size(changed))
             guard number <= Limits.executorRestartsMax, sent <= Limits.sentCodeBytesMax else {
@@ -151,6 +154,14 @@ final class Shipment: Sendable {
             try session.add(try Self.setup(changed, ["removed": removed, "restart": number]))
             (state.files, state.restarts, state.sentBytes) = (now, number, sent)
         }
+    }
+
+    /// Returns the former files; nil if none has changed, so that nothing was restarted.
+    func restartIfChanged(in session: ClientSession) throws(IsthmusError) -> [String: CodeFiles.File]? {
+        let (before, now) = (state.withLock { $0.files }, try sources.read())
+        if before == now { return nil }
+        try restart(in: session, with: now)
+        return before
     }
 
     private static func setup(

@@ -112,7 +112,7 @@ final class MapRun {
     private func cancel() {
         watcher?.cancel()
         for case let chunk? in pending[firstPending...] where chunk.task.entry.end == nil {
-            lease.session.stopReading(chunk.task.entry.id)
+            chunk.task.stopReading()
         }
         pending = []
         firstPending = 0
@@ -147,18 +147,19 @@ final class MapRun {
     private func send(
         _ rows: MapColumns, _ dependencies: NeutralDependencies, isolation actor: isolated (any Actor)?
     ) async throws -> Chunk {
+        if let pool {
+            let (task, bytes) = try await pool.submit(rows.row(0), dependencies, options)
+            return Chunk(task: task, rows: rows, dependencies: dependencies, bytes: bytes)
+        }
         let arguments: NeutralValue
-        let target = try pool?.next(options)
         if isChunked {
             arguments = .array([.array(rows.columns.map { CallColumn(packing: $0).neutral })])
         } else {
-            arguments = .array((target?.submission.leading ?? []) + rows.row(0))
+            arguments = .array(rows.row(0))
         }
         let call = try EncodedCall(arguments, dependencies, for: function.kind)
         let task = try await lease.session.submit(
-            function, target?.submission.options ?? options, call.encoding, dependencies: try call.tasks(),
-            lease: lease)
-        target?.submitted(task.entry)
+            function, options, call.encoding, dependencies: try call.tasks(), lease: lease)
         // The caller will read every value, so request it even if it is large.
         lease.session.want(task.entry.id)
         room.add(task.entry)

@@ -129,7 +129,7 @@ struct PythonRequest: Sendable {
             tasks.append(try await object.submitCopy(for: .python))
         case nil:
             guard let task = owner as? TaskHandle else { throw IsthmusError.misplacedNode }
-            tasks.append(task)
+            tasks.append(try await task.dependency())
         }
         return .dependency(tasks.count - 1)
     }

@@ -58,6 +58,7 @@ final class ClientLoop {
     private var replies: [ServiceReply] = []
     private var allowsDirectCalls = false
     private var directDue = Instant.distantFuture
+    private var poolsDue = Instant.distantFuture
     private var isOver = false
 
     init(
@@ -89,8 +90,17 @@ final class ClientLoop {
     /// Runs until the session is over.
     func run() {
         while !isOver {
-            let ready = wait()
+            let deadline = min(
+                connector.wakeUp, closesBy ?? patienceEnds, returnAt, confirmsBy, transfers.wakeUp, directDue,
+                poolsDue)
+            let ready = wait(until: deadline)
             let now = MonotonicClock.now
+            var hasAnswers = ready.contains { $0.token == Token.direct }
+            if hasAnswers, ready.count == 1, now < deadline {
+                // A pool goes from one direct call to the next, and the scheduler hears of many at once.
+                guard tendDirectCalls(hasInput: true, now) else { continue }
+                hasAnswers = false
+            }
             if let cluster, ready.contains(where: { $0.token == Token.cluster }) {
                 lose(cluster.ending)
                 if isOver { break }
@@ -100,10 +110,8 @@ final class ClientLoop {
             while let event = connector.next(now: now) { handle(event, now) }
             if now >= returnAt { reopen(now) }
             transfers.turn(connector, poller, token: Token.chunks, now: now)
-            directDue = session.tendDirectCalls(
-                hasInput: ready.contains { $0.token == Token.direct },
-                isPossible: allowsDirectCalls && connector.isEstablished && !connector.link.isBlocked,
-                now: now)
+            _ = tendDirectCalls(hasInput: hasAnswers, now)
+            poolsDue = session.tendPools(now: now)
             let mustClose = session.takeRequests(into: &requests)
             if isWelcomed, !isReturning, !isRenewing, !isOver { writeRequests() }
             if mustClose, closesBy == nil, mayClose(now) { close(now) }
@@ -113,10 +121,16 @@ final class ClientLoop {
         }
     }
 
-    private func wait() -> [Poller.Ready] {
+    /// Returns whether the scheduler has to hear of an answer now.
+    private func tendDirectCalls(hasInput: Bool, _ now: Instant) -> Bool {
+        let isPossible = allowsDirectCalls && connector.isEstablished && !connector.link.isBlocked
+        let (due, isUrgent) = session.tendDirectCalls(hasInput: hasInput, isPossible: isPossible, now: now)
+        directDue = due
+        return isUrgent
+    }
+
+    private func wait(until deadline: Instant) -> [Poller.Ready] {
         let now = MonotonicClock.now
-        let deadline = min(
-            connector.wakeUp, closesBy ?? patienceEnds, returnAt, confirmsBy, transfers.wakeUp, directDue)
         do {
             let ready = try poller.wait(until: deadline, now: now)
             // A late wake-up means that this process was stopped. The scheduler may have been reachable all

@@ -42,6 +42,7 @@ final class ClientSession: Sendable {
         var hosts: [Substring] = []
         var definitions = Definitions()
         var direct = DirectCalls()
+        var pools = SessionPools()
         /// Nil unless another session follows a lost one.
         var renewal: Renewal?
         /// How many tasks of this session each attempt awaits, for the attempts that run in this process.
@@ -65,6 +66,9 @@ final class ClientSession: Sendable {
         var isArgument = false
         /// No handle is left, so the outcome is released as soon as it arrives.
         var isAbandoned = false
+        /// Whether a pool has submitted it, and whether it is a probe.
+        var isOfPool = false
+        var isProbe = false
         /// Nil unless it is a direct call.
         var connection: DirectConnection?
     }
@@ -78,7 +82,7 @@ final class ClientSession: Sendable {
     /// Prints the output of tasks; nil if that was not requested.
     let forwarder: OutputForwarder
     /// Whether the scheduler is on this machine, and can be given shared memory.
-    private let isLocal: Bool
+    let isLocal: Bool
     /// Whether the tasks outlive the client.
     let isDetached: Bool
     let shipment: Shipment
@@ -128,26 +132,34 @@ final class ClientSession: Sendable {
         _ call: CheckedCall, _ arguments: NeutralEncoding, dependencies: [TaskHandle], isValue: Bool = false,
         lease: SessionLease
     ) async throws -> TaskHandle {
+        let (envelope, counted) = try await admit(
+            call, arguments, dependencies: dependencies, isValue: isValue)
+        let payload = OutgoingPayload(arguments, after: envelope, isLocal: isLocal)
+        // Their values must not be released before the scheduler knows that this task needs them.
+        defer { withExtendedLifetime(dependencies) {} }
+        let (entry, _) = try post(
+            call, payload, counted: counted, dependencies.map { $0.entry.id }, isValue: isValue)
+        return TaskHandle(entry: entry, session: self, lease: lease)
+    }
+
+    /// Takes the credit for a task. Returns its context, and the bytes that are counted for it.
+    @inline(__always) nonisolated(nonsending) func admit(
+        _ call: CheckedCall, _ arguments: NeutralEncoding, dependencies: [TaskHandle], isValue: Bool
+    ) async throws -> (envelope: [UInt8], bytes: Int) {
         let envelope = isValue ? [] : try Envelope.current(for: call.function, call.options)
         guard envelope.count + arguments.count <= Limits.payloadBytesMax else {
             throw IsthmusError.limit("with their context, the arguments exceed payloadBytesMax: send less")
         }
         let counted = min(envelope.count + arguments.count, Limits.countedPayloadBytesMax)
         if try !takeCredit(counted) { try await waitForCredit(counted, dependencies) }
-        let payload = OutgoingPayload(arguments, after: envelope, isLocal: isLocal)
-        // Their values must not be released before the scheduler knows that this task needs them.
-        defer { withExtendedLifetime(dependencies) {} }
-        let entry = try post(
-            call, payload, counted: counted, dependencies.map { $0.entry.id },
-            isValue: isValue)
-        return TaskHandle(entry: entry, session: self, lease: lease)
+        return (envelope, counted)
     }
 
     /// Submits a task that ends as a task of a batch does.
     func attach(to original: TaskID, lease: SessionLease) async throws -> TaskHandle {
         let counted = MemoryLayout<TaskID>.size
         if try !takeCredit(counted) { try await waitForCredit(counted) }
-        let entry = try post(
+        let (entry, _) = try post(
             CheckedCall(attachedTo: .attached), .original(original), counted: counted, [], isValue: false)
         return TaskHandle(entry: entry, session: self, lease: lease)
     }
@@ -191,10 +203,13 @@ final class ClientSession: Sendable {
     }
 
     /// Numbers the task and appends it to the outbox. The caller must have taken credit for it.
-    private func post(
-        _ call: CheckedCall, _ arguments: OutgoingPayload,
-        counted: Int, _ dependencies: [TaskID], isValue: Bool
-    ) throws(IsthmusError) -> TaskEntry {
+    /// - Parameter observer: that of a pool. It is in place before the task can end.
+    func post(
+        _ call: CheckedCall, _ arguments: OutgoingPayload, counted: Int, _ dependencies: [TaskID],
+        isValue: Bool, parent: AttemptID? = TaskContext.current?.attemptID,
+        observer: TaskEntry.Observer? = nil
+    ) throws(IsthmusError) -> (entry: TaskEntry, isDirect: Bool) {
+        var isDirect = false
         let (entry, mustWake) = try state.withLock { state throws(IsthmusError) -> (TaskEntry, Bool) in
             do throws(IsthmusError) {
                 if case .over(let error) = state.phase { throw error }
@@ -211,29 +226,31 @@ final class ClientSession: Sendable {
                 let sequence = state.next
                 state.next += 1
                 let entry = TaskEntry(id: TaskID(session: state.id, sequence: sequence), call)
-                state.entries[sequence] = Unfinished(entry: entry, bytes: counted, place: place)
+                var unfinished = Unfinished(entry: entry, bytes: counted, place: place)
+                if let observer {
+                    entry.whenEnded(observer)
+                    (unfinished.isOfPool, unfinished.isProbe) = (true, call.options.isProbe)
+                    if unfinished.isProbe { state.pools.probes += 1 }
+                }
+                state.entries[sequence] = unfinished
                 var task = Submitted(
                     sequence: sequence, function: functionNumber, options: optionsNumber,
-                    kind: call.function.kind,
-                    parent: TaskContext.current?.attemptID.task, dependencies: place.needs,
+                    kind: call.function.kind, parent: parent?.task, dependencies: place.needs,
                     arguments: arguments, isValue: isValue)
-                var mayWait = false
                 if case .call(let actor) = call.options.role {
-                    mayWait =
-                        state.route(&task, to: actor, isStream: call.options.isStream)
-                        && state.direct.isTicking
+                    isDirect = state.route(&task, to: actor, isStream: call.options.isStream)
                 }
                 if case .host = call.options.role { state.direct.lastActor = sequence }
                 state.outbox.append(.submit(task))
-                return (entry, !mayWait && state.mustWake())
+                return (entry, !(isDirect && state.direct.isTicking) && state.mustWake())
             } catch {
                 state.credit.giveBack(counted)
                 throw error
             }
         }
         if mustWake { wake.signal() }
-        if let attempt = TaskContext.current?.attemptID { handOver(upTo: entry.id, atEndOf: attempt) }
-        return entry
+        if let parent { handOver(upTo: entry.id, atEndOf: parent) }
+        return (entry, isDirect)
     }
 
     /// - Parameter running: whether to cancel the task even if it is already running.
@@ -246,9 +263,10 @@ final class ClientSession: Sendable {
     }
 
     func cancelAll(running: Bool) {
+        for pool in busyPools { pool.cancelAll(running: running) }
         let mustWake = state.withLock { state in
             var isAsked = false
-            for sequence in state.entries.keys.sorted() {
+            for sequence in state.entries.filter({ !$1.isProbe }).keys.sorted() {
                 if state.cancel(sequence, running ? .evenIfRunning : .unlessRunning) { isAsked = true }
             }
             return isAsked && state.mustWake()
@@ -332,11 +350,13 @@ extension ClientSession.State {
     }
 
     /// No task is unfinished, and no requested value is outstanding.
-    fileprivate var isDrained: Bool { entries.isEmpty && left.asked == 0 }
+    fileprivate var isDrained: Bool {
+        entries.count == pools.probes && pools.openCalls == 0 && left.asked == 0
+    }
 
     /// Removes and returns the callers that wait in `drain` if the session is drained; otherwise returns
     /// none.
-    fileprivate mutating func takeDrained() -> [Waiter<Void>] {
+    mutating func takeDrained() -> [Waiter<Void>] {
         guard isDrained else { return [] }
         defer { drained = [] }
         return drained
@@ -414,6 +434,7 @@ extension ClientSession {
             }
             state.credit.giveBack(unfinished.bytes)
             state.leaveGraph(unfinished.place)
+            if unfinished.isProbe { state.pools.probes -= 1 }
             if unfinished.isAbandoned {
                 state.outbox.append(.release(task.sequence))
             } else if end.lacksValue {
@@ -426,63 +447,6 @@ extension ClientSession {
         for waiter in drained { waiter.give(()) }
         return isNew ? entry : nil
     }
-
-    /// Ends the session with `error`. `of` makes the error of each unfinished task from what is known about
-    /// it.
-    func end(_ error: IsthmusError, of: (KnownOfTask) -> IsthmusError) {
-        typealias Ends = [(TaskEntry, IsthmusError)]
-        let (lost, left, drained) = state.withLock { state -> (Ends, Ends, [Waiter<Void>]) in
-            if case .over = state.phase { return ([], [], []) }
-            state.phase = .over(error)
-            state.outbox = []
-            state.direct = DirectCalls()
-            state.credit.fail(error)
-            state.questions.fail(error)
-            for flush in state.flushes { flush.waiter.give(.failure(error)) }
-            state.flushes = []
-            return (state.takeEntries(of), state.takeLeft("\(error)"), state.takeDrained())
-        }
-        for (entry, error) in lost { entry.finish(.failed(error)) }
-        for (entry, error) in left { entry.finishValue(.failed(error)) }
-        for call in state.withLock({ $0.calls.takeAll() }) { call.fail(error) }
-        for waiter in drained { waiter.give(()) }
-        opened.give(error)
-    }
-
-    func end(_ error: IsthmusError) { end(error) { _ in error } }
-}
-
-extension ClientSession.State {
-    /// Removes all unfinished tasks and returns each with the error that is made from what is known about
-    /// it.
-    mutating func takeEntries(
-        _ error: (KnownOfTask) -> IsthmusError
-    ) -> [(TaskEntry, IsthmusError)] {
-        defer { entries = [:] }
-        return entries.map { sequence, unfinished in
-            let words =
-                if unfinished.connection != nil {
-                    "it was sent to its actor, and may have run"
-                } else if unfinished.isStarted {
-                    "a worker had begun with it, and it may have run to its end"
-                } else if sequence <= accepted {
-                    "the scheduler had taken it on, and it may have run"
-                } else if sequence <= written {
-                    "it was sent, and may have reached the scheduler and run"
-                } else {
-                    "it was not sent, so it has not run"
-                }
-            let wasSent = unfinished.isStarted || unfinished.connection != nil || sequence <= written
-            let known = KnownOfTask(text: words, mayHaveRun: wasSent)
-            return (unfinished.entry, error(known))
-        }
-    }
-}
-
-/// What a client knows about an unfinished task when the scheduler is lost.
-struct KnownOfTask {
-    let text: String
-    let mayHaveRun: Bool
 }
 
 extension IsthmusError {

@@ -6,7 +6,8 @@ package struct ClusterCommand: Sendable {
     /// What the client wants of the cluster, as far as that decides how it is started.
     package struct Needs: Sendable {
         package let python: String?
-        package let installsPackages: Bool
+        /// The text of a `PackageRequest`, if the client has one.
+        package let packages: String?
         /// The arguments of `makeEmbedded` that are given, and that only the whole `isthmus` serves.
         package let operations: [String]
         package let logger: Logger?

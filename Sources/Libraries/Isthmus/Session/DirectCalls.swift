@@ -209,9 +209,10 @@ extension ClientSession {
     }
 
     /// Reads the answers that no caller waits for. The loop calls it before it takes the requests.
-    /// - Returns: when to call it again.
-    func tendDirectCalls(hasInput: Bool, isPossible: Bool, now: Instant) -> Instant {
+    /// - Returns: when to call it again, and whether the scheduler has to hear of an answer before that.
+    func tendDirectCalls(hasInput: Bool, isPossible: Bool, now: Instant) -> (due: Instant, isUrgent: Bool) {
         var outcomes: [ReceivedOutcome] = []
+        var isUrgent = false
         let due = state.withLock { state -> Instant in
             state.direct.isPossible = isPossible
             // If it fails, the answers are read when their calls have timed out.
@@ -221,10 +222,15 @@ extension ClientSession {
                 let found = ready.first { $0.token == connection.socket.rawValue }?.readiness
                 let isLate = connection.call.map { now - $0.sentAt > Limits.directAnswerTimeout } == true
                 let ends = isLate || found?.isSubset(of: .readable) == false
-                if ends || found != nil,
-                    case .value(let outcome, _)? = state.takeAnswer(of: connection, isLastChance: ends)
-                {
+                switch ends || found != nil ? state.takeAnswer(of: connection, isLastChance: ends) : nil {
+                case nil: break
+                case .end: isUrgent = true
+                case .value(let outcome, _):
                     outcomes.append(outcome)
+                    let task = state.entries[outcome.head.attempt.task.sequence]
+                    if !connection.isAllowed || task?.isOfPool != true || task?.isArgument == true {
+                        isUrgent = true
+                    }
                 }
                 if ends { state.direct.close(connection) }
                 if connection.reader == .nobody { state.direct.setReader(.loop, of: connection) }
@@ -240,6 +246,6 @@ extension ClientSession {
             return state.direct.reportAt
         }
         for outcome in outcomes { _ = finish(outcome) }
-        return due
+        return (due, isUrgent || due == .distantFuture)
     }
 }

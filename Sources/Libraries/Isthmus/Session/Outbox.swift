@@ -81,6 +81,9 @@ struct Credit: ~Copyable {
         return takeNow(count)
     }
 
+    /// Takes credit for one task, also if there is none.
+    mutating func overdraw(_ count: Int) { (tasks, bytes) = (tasks - 1, bytes - count) }
+
     mutating func wait(_ count: Int, _ waiter: Waiter<IsthmusError?>) { waiting.append((count, waiter)) }
 
     mutating func giveBack(_ count: Int) {

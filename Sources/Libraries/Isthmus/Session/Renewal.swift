@@ -32,6 +32,7 @@ extension ClientSession {
             return ends
         }
         guard let pending else { return false }
+        failPools(error)
         for (entry, error) in pending.tasks { entry.finish(.failed(error)) }
         for (entry, error) in pending.values { entry.finishValue(.failed(error)) }
         for call in pending.calls { call.fail(error) }

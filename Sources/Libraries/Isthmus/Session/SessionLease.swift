@@ -12,6 +12,8 @@ final class SessionLease: Sendable {
     let interpreters = Mutex<[TaskID: @Sendable () -> PythonProcess?]>([:])
     private let thread: Mutex<OSThread?>
     private let finished = Finished()
+    /// A pool may release the last reference on a loop, which must not wait for itself.
+    @TaskLocal private static var isOnLoop = false
 
     /// Notifies all callers that wait for the end of the loop.
     private final class Finished: Sendable {
@@ -44,10 +46,12 @@ final class SessionLease: Sendable {
         do {
             thread = try Mutex(
                 OSThread(name: "isthmus-client") {
-                    do throws(IsthmusError) {
-                        try ClientLoop(session, configuration, settings, cluster: cluster).run()
-                    } catch {
-                        session.end(error)
+                    Self.$isOnLoop.withValue(true) {
+                        do throws(IsthmusError) {
+                            try ClientLoop(session, configuration, settings, cluster: cluster).run()
+                        } catch {
+                            session.end(error)
+                        }
                     }
                     forwarder.close()
                     cluster?.stop()
@@ -62,7 +66,8 @@ final class SessionLease: Sendable {
         MetricReporter.shared.close(for: session)
         session.streams.close()
         session.requestClose()
-        thread.withLock { $0.take() }?.join()
+        guard let thread = thread.withLock({ $0.take() }) else { return }
+        if Self.isOnLoop { thread.detach() } else { thread.join() }
     }
 
     /// Waits until the loop has ended, and returns why; nil if the Swift task is cancelled.

@@ -17,6 +17,8 @@ enum TaskEnd: Sendable {
 
 /// One submitted task. Its handles and the session share this object.
 final class TaskEntry: Sendable {
+    typealias Observer = @Sendable (TaskEntry, TaskEnd) -> Void
+
     fileprivate struct State {
         var end: TaskEnd?
         /// What callers that await the value get. It is the same as `end`, but stays nil until the value
@@ -26,6 +28,7 @@ final class TaskEntry: Sendable {
         var isValueLost = false
         var waiters: [Waiter<TaskEnd>] = []
         var valueWaiters: [Waiter<TaskEnd>] = []
+        var observers: [Observer] = []
     }
 
     let id: TaskID
@@ -56,14 +59,26 @@ final class TaskEntry: Sendable {
 
     /// Records that the task has ended. Its value may arrive later.
     func finish(_ end: TaskEnd) {
+        var observers: [Observer] = []
         let waiters = state.withLock { state -> [Waiter<TaskEnd>] in
             guard state.end == nil else { return [] }
             state.end = end
+            swap(&observers, &state.observers)
             if state.waiters.isEmpty { return end.lacksValue ? [] : state.take(end) }
             defer { state.waiters = [] }
             return state.waiters + (end.lacksValue ? [] : state.take(end))
         }
+        for observer in observers { observer(self, end) }
         for waiter in waiters { waiter.give(end) }
+    }
+
+    /// Calls `observer` at once if the task has ended, and otherwise on the thread that ends it.
+    func whenEnded(_ observer: @escaping Observer) {
+        let end = state.withLock { state in
+            if state.end == nil { state.observers.append(observer) }
+            return state.end
+        }
+        if let end { observer(self, end) }
     }
 
     /// Records the value of a task that ended without it, or the reason why the value cannot be had.
@@ -128,14 +143,37 @@ final class TaskHandle: Sendable {
     let session: ClientSession
     /// Keeps the session alive while the task may still be awaited.
     let lease: SessionLease
+    /// Nil unless it stands for a call of a pool, whose entry is that of no task.
+    let ticket: PoolTicket?
 
-    init(entry: TaskEntry, session: ClientSession, lease: SessionLease) {
+    init(entry: TaskEntry, session: ClientSession, lease: SessionLease, ticket: PoolTicket? = nil) {
+        self.ticket = ticket
         self.entry = entry
         self.session = session
         self.lease = lease
     }
 
-    deinit { session.abandon(entry.id) }
+    deinit { if ticket == nil { session.abandon(entry.id) } }
+
+    /// The id of its task; nil while a call of a pool has none.
+    var task: TaskID? { if let ticket { ticket.task } else { entry.id } }
+
+    /// The handle that stands for this one as an argument.
+    nonisolated(nonsending) func dependency() async throws -> TaskHandle {
+        guard let ticket else { return self }
+        return try await ticket.dependency(of: self)
+    }
+
+    func cancel(running: Bool) {
+        guard let ticket else { return session.cancel(entry.id, running: running) }
+        ticket.pool.cancel(ticket.call, running: running)
+    }
+
+    /// Stops the task because its reader has left.
+    func stopReading() {
+        guard let ticket else { return session.stopReading(entry.id) }
+        ticket.pool.cancel(ticket.call, running: true, givesUp: Task.isCancelled)
+    }
 
     /// Suspends until the task has ended.
     func end() async -> TaskEnd {
@@ -153,11 +191,22 @@ final class TaskHandle: Sendable {
     /// Suspends until the task has ended and its value has arrived. Requests the value if it is large.
     nonisolated(nonsending) func value() async -> TaskEnd {
         if let value = await directValue() { return value }
-        return await valueFromScheduler()
+        guard let ticket else { return await valueFromScheduler() }
+        let end = await end()
+        guard end.lacksValue, let task = ticket.pool.state.withLock({ _ in ticket.call.lastTask }) else {
+            return end
+        }
+        return await task.valueFromScheduler()
     }
 
     /// The end of a direct call whose answer comes within a moment; otherwise nil.
     nonisolated(nonsending) func directValue() async -> TaskEnd? {
+        if let ticket {
+            guard let task = ticket.firstTask, await session.awaitDirectAnswer(to: task) != nil else {
+                return nil
+            }
+            return entry.value
+        }
         guard case .call = entry.options.role else { return nil }
         return await session.awaitDirectAnswer(to: entry.id).map { .outcome($0) }
     }
@@ -183,6 +232,7 @@ final class TaskHandle: Sendable {
         // Before the cancel request is sent, so that the cluster's answer cannot arrive first.
         waiter.give(.interrupted)
         if entry.isAttached || session.isDetached || entry.isAwaited { return }
-        session.giveUp(entry.id)
+        guard let ticket else { return session.giveUp(entry.id) }
+        ticket.pool.cancel(ticket.call, running: true, givesUp: true)
     }
 }

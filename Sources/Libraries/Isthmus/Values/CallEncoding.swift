@@ -19,7 +19,7 @@ struct EncodedCall: Sendable {
         tasks.reserveCapacity(dependencies.count)
         for dependency in dependencies {
             switch dependency {
-            case .task(let handle): tasks.append(handle)
+            case .task(let handle): tasks.append(try await handle.dependency())
             case .object(let object, let reader): tasks.append(try await object.submitCopy(for: reader))
             case .node: throw IsthmusError.misplacedNode
             }
@@ -45,11 +45,22 @@ struct CallEncoder {
     mutating func finish(
         keywords: [String: any Encodable & Sendable] = [:]
     ) throws(IsthmusError) -> EncodedCall {
+        try EncodedCall(.call(positional, try named(keywords)), dependencies, for: kind)
+    }
+
+    /// - Parameter areLists: whether the arguments for a batched method are lists already.
+    mutating func finish(
+        _ keywords: [String: any Encodable & Sendable], for kind: CallKind, areLists: Bool = false
+    ) throws(IsthmusError) -> PoolArguments {
+        try PoolArguments(positional, try named(keywords), dependencies, for: kind, areLists: areLists)
+    }
+
+    private func named(_ keywords: [String: any Encodable & Sendable]) throws(IsthmusError) -> [NeutralPair] {
         var named: [NeutralPair] = []
         for (name, argument) in keywords.sorted(by: { $0.key < $1.key }) {
             named.append(NeutralPair(.string(name), try encode(argument, "argument \(name)")))
         }
-        return try EncodedCall(.call(positional, named), dependencies, for: kind)
+        return named
     }
 
     /// Encodes the value of `put`. Nil if it contains tasks, whose values only an executor can insert.

@@ -86,6 +86,7 @@ import Testing
 
     @Test func `Calls of the least busy member count for its pool`() async throws {
         let pool = try await SharedCluster.client.actorPool(.swift("Counter"), 0, size: 2)
+        try await pool.ready()
         let busy = pool.leastBusy
         // Nobody comes to this meeting, so the call ends only when it is cancelled.
         let typed = Task { try await PythonBinding("meet", [.pass(2)]).value(Int.self, in: busy, nil) }

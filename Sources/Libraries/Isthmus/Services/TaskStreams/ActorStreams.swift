@@ -33,10 +33,28 @@ extension RemoteActor {
         keywords: [String: any Encodable & Sendable] = [:], as type: Item.Type = Item.self,
         resumes: Bool = false, options: TaskOptions = TaskOptions()
     ) async throws -> RemoteStream<Item> {
-        let submission = try submission(of: method, options)
-        var listed: [any Encodable] = [method]
+        var listed: [any Encodable] = []
         for argument in repeat each arguments { listed.append(argument) }
+        return try await startStream(method, listed, keywords, resumes: resumes, options: options)
+    }
+
+    nonisolated(nonsending) func startStream<Item: Decodable & Sendable>(
+        _ method: String, _ arguments: [any Encodable], _ keywords: [String: any Encodable & Sendable],
+        resumes: Bool, options: TaskOptions
+    ) async throws -> RemoteStream<Item> {
+        let (submission, client) = (try submission(of: method, options), try await client)
         return try await client.startStream(
-            submission.function, listed, keywords, resumes: resumes, options: submission.options)
+            submission.function, [method] + arguments, keywords, resumes: resumes, options: submission.options
+        ) { checked, call in
+            guard case .whole(let pool)? = pool else {
+                return try await submit(checked, call.encoding, try call.tasks(), through: client.lease)
+            }
+            let dispatcher = pool.members.dispatcher
+            guard dispatcher.serving?.batching[method] == nil else {
+                throw IsthmusError.invalidOptions("\(method) takes batches, so it cannot be read as a stream")
+            }
+            return try await dispatcher.submit(
+                CallKind(method, options, checked, batchSize: nil), PoolArguments(call))
+        }
     }
 }

@@ -31,7 +31,7 @@ final class ItemReader: Sendable {
 
     func close() {
         state.withLock { ($0.items, $0.isClosed) = ([], true) }
-        if handle.entry.end == nil { handle.session.stopReading(handle.entry.id) }
+        if handle.entry.end == nil { handle.stopReading() }
         batches.close()
     }
 
@@ -76,7 +76,8 @@ final class ItemReader: Sendable {
         } catch {
             throw .resultNotDecodable(
                 TaskFailure(
-                    task: handle.entry.id.description, function: function.description, attempt: 0, worker: "",
+                    task: handle.task?.description ?? "", function: function.description, attempt: 0,
+                    worker: "",
                     detail: "Item \(number) is not a \(Item.self): \(error)", output: ""))
         }
     }

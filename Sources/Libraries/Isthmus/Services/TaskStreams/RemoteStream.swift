@@ -61,10 +61,12 @@ extension Client {
 
     /// It takes an array, because the compiler corrupts the stack of a task in which a parameter pack is
     /// extended across an `await`.
+    /// - Parameter submit: for an actor, which may be part of a pool.
     nonisolated(nonsending) func startStream<Item: Decodable & Sendable>(
         _ function: TaskFunction, _ arguments: [any Encodable],
         _ keywords: [String: any Encodable & Sendable],
-        resumes: Bool, options: TaskOptions
+        resumes: Bool, options: TaskOptions,
+        submit: (nonisolated(nonsending) (CheckedCall, EncodedCall) async throws -> TaskHandle)? = nil
     ) async throws -> RemoteStream<Item> {
         guard !lease.session.isDetached else {
             throw IsthmusError.invalidOptions("a stream needs its reader, so a detached client has none")
@@ -93,8 +95,12 @@ extension Client {
             credit: Limits.readItemsAhead, kind: .reporting
         ) { [$0.values] }
         do {
+            let checked = try lease.session.check(called, options)
+            if let submit {
+                return RemoteStream(reader: ItemReader(batches, try await submit(checked, call), function))
+            }
             let handle = try await lease.session.submit(
-                called, options, call.encoding, dependencies: try call.tasks(), lease: lease)
+                checked, call.encoding, dependencies: try call.tasks(), lease: lease)
             return RemoteStream(reader: ItemReader(batches, handle, function))
         } catch {
             batches.close()

@@ -1,0 +1,132 @@
+// A batch is an ordinary call whose arguments are lists. The client joins them and splits the result, so
+// executors of both languages know nothing of batches.
+
+import TaskModel
+import Wire
+
+/// What one call adds to a batch: a list for each parameter.
+struct BatchRows: Sendable {
+    private var columns: [[NeutralValue]]
+    /// The names of the last columns.
+    private let keywords: [NeutralValue]
+    /// Whether the caller has passed lists, and so gets one.
+    let areLists: Bool
+
+    var count: Int { columns[0].count }
+
+    init(_ positional: [NeutralValue], _ named: [NeutralPair], for kind: CallKind, areLists: Bool)
+        throws(IsthmusError)
+    {
+        func problem(_ words: String) -> IsthmusError {
+            .argumentNotEncodable(path: "", problem: "\(kind.method) takes batches, so \(words)")
+        }
+        (keywords, self.areLists) = (named.map(\.key), areLists)
+        columns = try (positional + named.map(\.value)).map { value throws(IsthmusError) in
+            guard areLists else { return [value] }
+            guard case .array(let list) = value else {
+                throw problem("each of its parameters is a list, and this one is \(value.kind)")
+            }
+            return list
+        }
+        guard !columns.isEmpty else { throw problem("it needs an argument") }
+        guard columns.allSatisfy({ $0.count == count }), count <= kind.batchSize ?? 1 else {
+            let lengths = columns.map { "\($0.count)" }.joined(separator: ", ")
+            throw problem("its lists have one length of at most \(kind.batchSize ?? 1), not \(lengths)")
+        }
+    }
+
+    func fits(_ other: BatchRows) -> Bool {
+        columns.count == other.columns.count && keywords == other.keywords
+    }
+
+    mutating func append(_ other: BatchRows) {
+        for place in columns.indices { columns[place] += other.columns[place] }
+    }
+
+    func arguments(of method: String) -> NeutralValue {
+        let lists = columns.map { NeutralValue.array($0) }
+        let named = zip(keywords, lists.suffix(keywords.count)).map { NeutralPair($0, $1) }
+        return .call([.string(method)] + lists.dropLast(keywords.count), named)
+    }
+}
+
+/// The arguments of a pool's call.
+struct PoolArguments: Sendable {
+    /// For a task that has only this call.
+    let call: EncodedCall
+    /// Nil if the method takes no batches.
+    let rows: BatchRows?
+
+    init(_ call: EncodedCall) { (self.call, rows) = (call, nil) }
+
+    /// - Parameter positional: the name of the method, then its arguments.
+    init(
+        _ positional: [NeutralValue], _ named: [NeutralPair], _ dependencies: NeutralDependencies,
+        for kind: CallKind, areLists: Bool
+    ) throws(IsthmusError) {
+        rows =
+            kind.batchSize == nil
+            ? nil : try BatchRows(Array(positional.dropFirst()), named, for: kind, areLists: areLists)
+        let arguments = rows?.arguments(of: kind.method) ?? .call(positional, named)
+        call = try EncodedCall(arguments, dependencies, for: kind.call.function.kind)
+    }
+}
+
+/// One caller's part of the value of a batch. It is a class, so that it adds little to other outcomes.
+final class BatchShare: Sendable {
+    let value: NeutralValue
+
+    init(_ value: NeutralValue) { self.value = value }
+}
+
+extension ReceivedOutcome {
+    /// The same outcome with a part of its value for each caller of a batch.
+    func shares(
+        of entry: TaskEntry, _ method: String, among callers: [(rows: Int, areLists: Bool)]
+    ) throws(IsthmusError) -> [ReceivedOutcome] {
+        let (value, total) = (try neutralValue(of: entry), callers.reduce(0) { $0 + $1.rows })
+        guard value.rowCount == total else {
+            let returned = value.rowCount.map { "\($0) results" } ?? value.kind
+            throw unreadable(
+                "\(method) has returned \(returned) for a batch of \(total): return a list or an array with "
+                    + "one result for each element", nil, entry)
+        }
+        var (shares, start) = ([ReceivedOutcome](), 0)
+        let output = parts.filter { $0.kind != .value }
+        for (rows, areLists) in callers {
+            var own = ReceivedOutcome(
+                head: head, backend: backend, detail: detail, parts: output, isLeft: false)
+            do {
+                own.share = BatchShare(try value.rows(start..<(start + rows), asList: areLists))
+            } catch {
+                throw unreadable("The value cannot be split: \(error)", nil, entry)
+            }
+            shares.append(own)
+            start += rows
+        }
+        return shares
+    }
+}
+
+extension NeutralValue {
+    /// The length of a list, or of the first axis of an array.
+    fileprivate var rowCount: Int? {
+        if case .array(let list) = self { return list.count }
+        if case .ndArray(let array) = self { return array.shape.first }
+        return nil
+    }
+
+    /// Rows of an array are copied, so that a caller's value does not keep those of the others.
+    fileprivate func rows(_ range: Range<Int>, asList: Bool) throws(NeutralError) -> NeutralValue {
+        if case .array(let list) = self {
+            return asList ? .array(Array(list[range])) : list[range.lowerBound]
+        }
+        guard case .ndArray(let array) = self else { throw NeutralError("\(kind) has no rows") }
+        let rowBytes = array.buffer.count / max(array.shape[0], 1)
+        let bytes = array.buffer.withBytes {
+            $0.copied((range.lowerBound * rowBytes)..<(range.upperBound * rowBytes))
+        }
+        let shape = (asList ? [range.count] : []) + array.shape.dropFirst()
+        return .ndArray(try NeutralArray(dtype: array.dtype, shape: shape, bytes: bytes))
+    }
+}

@@ -1,0 +1,321 @@
+// Turns the calls of a pool into tasks; see docs/internals/pools.md.
+//
+// Callers and the client's loop both work here. The lock of the pool is taken before that of the session, and
+// whatever may run other code waits in `Effects` until it is free again.
+
+import CoreMetrics
+import Posix
+import Synchronization
+import TaskModel
+import Wire
+
+extension Limits {
+    /// How often a busy pool looks for calls that have not started. It is longer than the pause between the
+    /// reports of direct calls, so that it needs no wake-up of its own.
+    static let poolTendInterval = Interval.milliseconds(30)
+}
+
+final class PoolDispatcher: Sendable {
+    struct State {
+        var queue: PoolQueue
+        var kinds: [String: CallKind] = [:]
+        /// While its actors are being killed, none of them gets a call.
+        var isPaused = false
+        /// When the loop looks at the pool. Until it has found it idle, the session keeps the pool alive.
+        var tendsAt = Instant.distantFuture
+        var firstDeadline = Instant.distantFuture
+        /// Resolved when the next task or probe has ended, if somebody waits for that.
+        var change: Promise<Void>?
+    }
+
+    struct Effects {
+        var ends: [(call: PooledCall, end: TaskEnd)] = []
+        var change: Promise<Void>?
+    }
+
+    let lease: SessionLease
+    let serving: ServingOptions?
+    let state: Mutex<State>
+    /// Nil if the process has no backend for metrics.
+    let metrics: PoolMetrics?
+
+    var session: ClientSession { lease.session }
+
+    init(_ lease: SessionLease, concurrency: Int, serving: ServingOptions?, name: String) {
+        (self.lease, self.serving, metrics) = (lease, serving, PoolMetrics(pool: name))
+        state = Mutex(State(queue: PoolQueue(concurrency: concurrency, serving: serving)))
+    }
+
+    /// Changes the state, sends what can be sent then, and answers the calls that have ended.
+    @discardableResult func update<Result, Failure>(
+        _ body: (inout State, inout Effects, _ now: Instant) throws(Failure) -> Result
+    ) throws(Failure) -> Result where Result: Sendable {
+        var effects = Effects()
+        let result = try state.withLock { state throws(Failure) in
+            let now = MonotonicClock.now
+            let result = try body(&state, &effects, now)
+            dispatch(&state, &effects, now)
+            return result
+        }
+        for (call, end) in effects.ends {
+            metrics?.ended(after: MonotonicClock.now - call.since)
+            call.entry.finish(end)
+            session.poolCallEnded(bytes: call.bytes)
+        }
+        effects.change?.resolve(.success(()))
+        return result
+    }
+
+    // MARK: Handles
+
+    var anyMember: RemoteActor { state.withLock { $0.queue.members[0].actor } }
+    var memberHandles: [RemoteActor] { state.withLock { $0.queue.members }.map(handle) }
+    var leastBusyHandle: RemoteActor { handle(of: state.withLock { $0.queue.leastBusy() }) }
+
+    private func handle(of replica: Replica) -> RemoteActor {
+        var actor = replica.actor
+        actor.pool = .member(self, replica)
+        return actor
+    }
+
+    /// Counts a task that has not passed the queue.
+    func count(_ entry: TaskEntry, for replica: Replica) {
+        state.withLock { _ in (replica.load, replica.longTasks) = (replica.load + 1, replica.longTasks + 1) }
+        entry.whenEnded { [weak self] entry, end in
+            self?.update { state, effects, now in
+                (replica.load, replica.longTasks) = (replica.load - 1, replica.longTasks - 1)
+                self?.examine(replica, after: end, of: entry, &state, &effects, now)
+            }
+        }
+    }
+
+    // MARK: New calls
+
+    func kind(of method: String, _ options: TaskOptions) throws(IsthmusError) -> CallKind {
+        try state.withLock { state throws(IsthmusError) in
+            if let known = state.kinds[method], known.options == options { return known }
+            let size = serving?.batching[method]
+            guard size == nil || options.result == .neutral else {
+                throw .invalidOptions("the pool splits the value of \(method), so its result is neutral")
+            }
+            let submission = try state.queue.members[0].actor.submission(of: method, options)
+            let call = try CheckedCall(submission.function, submission.options)
+            if state.kinds.count >= Limits.poolMethodsKeptMax { state.kinds = [:] }
+            let kind = CallKind(method, options, call, batchSize: size)
+            state.kinds[method] = kind
+            return kind
+        }
+    }
+
+    nonisolated(nonsending) func submit(_ kind: CallKind, _ arguments: PoolArguments, isOfMap: Bool = false)
+        async throws -> TaskHandle
+    {
+        if serving != nil { try Task.checkCancellation() }
+        let (encoding, dependencies) = (arguments.call.encoding, try await arguments.call.tasks())
+        let isBlocked = dependencies.contains { $0.entry.end == nil }
+        if serving == nil, !isOfMap, mustSendAtOnce(isBlocked: isBlocked) {
+            let replica = state.withLock { $0.queue.leastBusy() }
+            let call = try state.withLock { _ in try replica.call(of: kind, poolRepeats: false) }
+            return try await handle(of: replica).submit(call, encoding, dependencies, through: lease)
+        }
+        let (envelope, bytes) = try await session.admit(poolCall: kind.call, encoding, dependencies)
+        let request = PooledCall.Request(
+            encoding: encoding, envelope: envelope, rows: arguments.rows, dependencies: dependencies)
+        let call = PooledCall(kind, request, bytes: bytes, isOfMap: isOfMap, now: MonotonicClock.now)
+        let firstTask: TaskID?
+        do {
+            firstTask = try update { state, effects, now in
+                try enter(call, isBlocked: isBlocked, &state, &effects, now)
+            }
+        } catch {
+            session.poolCallEnded(bytes: bytes)
+            throw error
+        }
+        if isBlocked { unblock(call, after: dependencies.map(\.entry)) }
+        let ticket = PoolTicket(pool: self, call: call, firstTask: firstTask)
+        return TaskHandle(entry: call.entry, session: session, lease: lease, ticket: ticket)
+    }
+
+    /// The calls of a detached client and of a task outlive their caller, so they must not wait in it. And a
+    /// single actor without concurrency gets them in order.
+    private func mustSendAtOnce(isBlocked: Bool) -> Bool {
+        session.isDetached || TaskContext.current != nil
+            || isBlocked && state.withLock { $0.queue.concurrency * $0.queue.members.count == 1 }
+    }
+
+    private func enter(
+        _ call: PooledCall, isBlocked: Bool, _ state: inout State, _ effects: inout Effects, _ now: Instant
+    ) throws -> TaskID? {
+        if state.queue.isFull(for: call) {
+            metrics?.refusedCalls.increment()
+            throw IsthmusError.poolFull(call.kind, waiting: state.queue.waitingCount)
+        }
+        if isBlocked {
+            call.place = .blocked
+            state.queue.blocked[ObjectIdentifier(call)] = call
+        } else {
+            state.queue.append(call)
+        }
+        state.firstDeadline = min(state.firstDeadline, call.deadline)
+        dispatch(&state, &effects, now, for: call)
+        // The callers of the running tasks may never wait for them.
+        if call.isQueued, state.queue.queuedCount == 1 {
+            for task in state.queue.tasks.values where task.isDirect {
+                session.watchDirectAnswer(to: task.handle.entry.id)
+            }
+        }
+        return call.task?.handle.entry.id
+    }
+
+    private func unblock(_ call: PooledCall, after needs: [TaskEntry]) {
+        let missing = Mutex(needs.count)
+        let ended: TaskEntry.Observer = { [weak self, weak call] _, _ in
+            let isLast = missing.withLock { count in
+                count -= 1
+                return count == 0
+            }
+            guard isLast, let self, let call else { return }
+            update { state, _, _ in
+                guard case .blocked = call.place else { return }
+                state.queue.remove(call)
+                state.queue.append(call)
+            }
+        }
+        for need in needs { need.whenEnded(ended) }
+    }
+
+    // MARK: Sending
+
+    /// - Parameter caller: a call whose caller is about to wait for the answer.
+    private func dispatch(
+        _ state: inout State, _ effects: inout Effects, _ now: Instant, for caller: PooledCall? = nil
+    ) {
+        var due = Instant.distantFuture
+        sending: while !state.isPaused {
+            switch state.queue.next(now: now) {
+            case .wait(let until):
+                due = until
+                break sending
+            case .send(let calls, let replica):
+                guard let task = send(calls, to: replica, &state, &effects, now) else { continue }
+                if task.isDirect, calls[0] !== caller { session.watchDirectAnswer(to: task.handle.entry.id) }
+            }
+        }
+        metrics?.waitingCalls.record(state.queue.waitingCount)
+        guard !state.queue.isIdle else { return }
+        due = min(due, state.firstDeadline, now + Limits.poolTendInterval)
+        guard due < state.tendsAt else { return }
+        state.tendsAt = due
+        session.tend(self, at: due)
+    }
+
+    /// Submits calls that are in no queue.
+    /// - Parameter isSuspect: whether the call may have crashed the actor. It is then repeated only there.
+    @discardableResult func send(
+        _ calls: [PooledCall], to replica: Replica, isSuspect: Bool = false, _ state: inout State,
+        _ effects: inout Effects, _ now: Instant
+    ) -> PoolTask? {
+        guard let request = calls[0].request else { preconditionFailure("a call that is over is not sent") }
+        let kind = calls[0].kind
+        do throws(IsthmusError) {
+            let checked = try replica.call(of: kind, poolRepeats: serving != nil)
+            let (entry, isDirect) = try session.post(
+                forPool: checked, try Self.encoding(of: calls, request), after: request.envelope,
+                request.dependencies
+            ) { [weak self] entry, end in self?.ended(entry, end) }
+            let handle = TaskHandle(entry: entry, session: session, lease: lease)
+            let task = PoolTask(handle, replica, calls, isDirect: isDirect, now: now)
+            task.isFixed = isSuspect
+            for call in calls { call.place = .sent(task) }
+            state.queue.tasks[ObjectIdentifier(entry)] = task
+            replica.load += 1
+            if calls[0].isStream { replica.longTasks += 1 }
+            if kind.batchSize != nil { metrics?.batchSize.record(task.calls.reduce(0) { $0 + $1.rows }) }
+            return task
+        } catch {
+            for call in calls { finish(call, .failed(error.notRun), &state, &effects) }
+            return nil
+        }
+    }
+
+    private static func encoding(of calls: [PooledCall], _ first: PooledCall.Request) throws(IsthmusError)
+        -> NeutralEncoding
+    {
+        guard calls.count > 1, var rows = first.rows else { return first.encoding }
+        for case let more? in calls.dropFirst().map(\.request?.rows) { rows.append(more) }
+        do {
+            return try NeutralEncoding(payload: rows.arguments(of: calls[0].kind.method))
+        } catch {
+            throw .limit("the arguments of a batch cannot be sent: \(error)")
+        }
+    }
+
+    /// Asks an actor for nothing. The answer shows that its constructor has run, and that it is free.
+    func probe(_ replica: Replica) {
+        guard !replica.isProbed, replica.end == nil else { return }
+        do throws(IsthmusError) {
+            var options = try replica.actor.submission(of: "", TaskOptions()).options
+            (options.name, options.isProbe) = ("\(replica.actor.type) (probe)", true)
+            let call = try CheckedCall(replica.actor.about.dispatcher, options)
+            let arguments = try EncodedCall(
+                .array([.string("")]), NeutralDependencies(), for: call.function.kind)
+            let (entry, _) = try session.post(forPool: call, arguments.encoding, after: [], []) {
+                [weak self] entry, end in self?.probeEnded(entry, end, of: replica)
+            }
+            replica.health = .probed
+            session.watchDirectAnswer(to: entry.id)
+        } catch {
+            replica.health = .ended(error)
+        }
+    }
+
+    func finish(_ call: PooledCall, _ end: TaskEnd, _ state: inout State, _ effects: inout Effects) {
+        guard !call.isOver else { return }
+        state.queue.remove(call)
+        (call.place, call.request, call.loss) = (.over, nil, nil)
+        effects.ends.append((call, end))
+    }
+
+    /// Makes a task of each waiting call, unless the pool has `serving`. Programs may rely on the scheduler's
+    /// knowing their calls, and on their order at an actor.
+    func sendWaitingCalls() {
+        guard serving == nil else { return }
+        update { state, effects, now in
+            for call in state.queue.waiting { _ = fix(call, &state, &effects, now) }
+        }
+    }
+
+    /// Gives a call the task that ends it. Returns nil if it has none, or if it is being taken back.
+    func fix(_ call: PooledCall, _ state: inout State, _ effects: inout Effects, _ now: Instant)
+        -> TaskHandle?
+    {
+        switch call.place {
+        case .blocked, .queued:
+            state.queue.remove(call)
+            send([call], to: state.queue.leastBusy(), &state, &effects, now)
+        case .sent: break
+        case .fetching, .over: return call.lastTask
+        }
+        guard let task = call.task, !task.isRecalled else { return nil }
+        task.isFixed = true
+        return task.handle
+    }
+}
+
+extension IsthmusError {
+    fileprivate static func poolFull(_ kind: CallKind, waiting: Int) -> IsthmusError {
+        var failure = TaskFailure(
+            task: "", function: kind.call.options.name ?? kind.method, attempt: 0, worker: "",
+            detail: "the pool is full, with \(waiting) waiting calls (maximumWaiting): try again later, or "
+                + "resize the pool", output: "")
+        failure.isOfFullPool = true
+        return .refused(failure)
+    }
+
+    /// The error of the session, for a call that was not sent.
+    var notRun: IsthmusError {
+        guard case .sessionLost(let words, _) = self else { return self }
+        return .sessionLost(
+            "\(words). This call was waiting in its pool, so it has not run", mayHaveRun: false)
+    }
+}

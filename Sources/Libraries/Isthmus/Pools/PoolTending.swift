@@ -1,0 +1,136 @@
+// Takes calls out of a pool before their tasks have ended: when their callers leave, when their deadlines
+// pass, and when their actors do not start them.
+
+import Synchronization
+import TaskModel
+import Wire
+
+extension PoolDispatcher {
+    /// The loop calls this while the pool has calls.
+    func tend() {
+        update { state, effects, now in
+            state.tendsAt = .distantFuture
+            if now >= state.firstDeadline { expire(&state, &effects, now) }
+            for replica in state.queue.replicas { if case .unknown = replica.health { probe(replica) } }
+            recallStuckTasks(&state, now, mayProbe: true)
+            if state.queue.isIdle { session.stopTending(self) }
+        }
+    }
+
+    private func expire(_ state: inout State, _ effects: inout Effects, _ now: Instant) {
+        state.firstDeadline = .distantFuture
+        for call in state.queue.openCalls where !call.isOver {
+            // The scheduler counts from the moment at which it has got the task.
+            let isLeftToScheduler = call.task.map { $0.sentAt - call.since < Limits.poolRecallDelay } ?? false
+            if now < call.deadline || isLeftToScheduler {
+                state.firstDeadline = min(
+                    state.firstDeadline, max(call.deadline, now + Limits.directReportDelay))
+                continue
+            }
+            let words = "had not ended when its deadline of \(call.kind.options.deadline?.shown ?? "") passed"
+            abandon(call, call.end(.timedOut, .deadlineExceeded, words), &state, &effects)
+        }
+    }
+
+    /// Answers a call, and stops its task if no other call needs that.
+    private func abandon(_ call: PooledCall, _ end: TaskEnd, _ state: inout State, _ effects: inout Effects) {
+        let task = call.task
+        finish(call, end, &state, &effects)
+        if let task, task.calls.allSatisfy(\.call.isOver) {
+            session.cancel(task.handle.entry.id, running: true)
+        }
+    }
+
+    /// Asks the scheduler for the tasks that have not started, if another actor would start them.
+    func recallStuckTasks(_ state: inout State, _ now: Instant, mayProbe: Bool) {
+        guard state.queue.replicas.count > 1 else { return }
+        var mayProbe = mayProbe
+        for task in state.queue.tasks.values
+        where !task.isFixed && !task.isRecalled && !task.hasStarted
+            && now - task.sentAt >= Limits.poolRecallDelay
+        {
+            task.hasStarted = session.hasStarted(task.handle.entry.id)
+            if task.hasStarted { continue }
+            if state.queue.hasBetterActor(than: task, now: now) {
+                task.isRecalled = true
+                session.cancel(task.handle.entry.id, running: false)
+            } else if mayProbe, let other = state.queue.freeActor(besides: task.replica) {
+                probe(other)
+                mayProbe = false
+            }
+        }
+    }
+
+    // MARK: Requests of callers
+
+    /// - Parameter givesUp: whether to give up the tasks among its arguments too.
+    func cancel(_ call: PooledCall, running: Bool, givesUp: Bool = false) {
+        update { state, effects, _ in cancel(call, running: running, givesUp: givesUp, &state, &effects) }
+    }
+
+    func cancelAll(running: Bool) {
+        update { state, effects, _ in
+            // The session cancels the tasks.
+            for call in state.queue.openCalls {
+                if call.task == nil { cancel(call, running: running, givesUp: false, &state, &effects) }
+                call.isCancelled = true
+            }
+        }
+    }
+
+    private func cancel(
+        _ call: PooledCall, running: Bool, givesUp: Bool, _ state: inout State, _ effects: inout Effects
+    ) {
+        if case .fetching = call.place { return }
+        let words =
+            call.task == nil ? "was cancelled while it waited in its pool" : "was cancelled on request"
+        guard let task = call.task else {
+            if givesUp { session.giveUp(dependencies: call.request?.dependencies ?? []) }
+            return finish(call, call.end(.cancelled, .clientRequest, words), &state, &effects)
+        }
+        call.isCancelled = true
+        if task.calls.count > 1 {
+            if running { abandon(call, call.end(.cancelled, .clientRequest, words), &state, &effects) }
+        } else if givesUp {
+            session.giveUp(task.handle.entry.id)
+        } else {
+            session.cancel(task.handle.entry.id, running: running)
+        }
+    }
+
+    /// The session is over, and its actors with it.
+    func fail(_ error: IsthmusError) {
+        update { state, effects, _ in
+            for call in state.queue.waiting { finish(call, .failed(error.notRun), &state, &effects) }
+            for replica in state.queue.replicas { replica.health = .ended(error) }
+            effects.change = state.change.take()
+        }
+    }
+}
+
+extension PoolTicket {
+    /// The task that has the call now, or has ended it. In a pool without `serving`, that stays the same.
+    var task: TaskID? {
+        pool.update { state, effects, now in
+            let fixed = pool.serving == nil ? pool.fix(call, &state, &effects, now) : nil
+            return (fixed ?? call.task?.handle ?? call.lastTask)?.entry.id
+        } ?? call.entry.end?.outcome.map(\.head.attempt.task).flatMap { $0 == call.entry.id ? nil : $0 }
+    }
+
+    /// A task that ends as the call does, to be the argument of another one.
+    func dependency(of handle: TaskHandle) async throws -> TaskHandle {
+        if pool.serving == nil, let task = pool.update({ pool.fix(call, &$0, &$1, $2) }) { return task }
+        await pool.session.lendingSlot { await call.entry.ended() }
+        try Task.checkCancellation()
+        if let task = pool.state.withLock({ _ in call.lastTask }) { return task }
+        guard let outcome = call.entry.end?.outcome else {
+            if case .failed(let error)? = call.entry.end { throw error }
+            throw CancellationError()
+        }
+        // A part of a batch is the value of no task yet.
+        let value = try NeutralEncoding(payload: try outcome.neutralValue(of: call.entry))
+        return try await pool.session.submit(
+            .python("isthmus_bridge.calls:put"), TaskOptions(), value, dependencies: [], isValue: true,
+            lease: handle.lease)
+    }
+}

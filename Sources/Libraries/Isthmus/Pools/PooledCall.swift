@@ -1,0 +1,133 @@
+import Synchronization
+import TaskModel
+import Wire
+
+/// A method and options that are valid. Calls of one kind can share a batch.
+final class CallKind: Sendable {
+    let method: String
+    /// As the caller has given them.
+    let options: TaskOptions
+    /// For some member of the pool.
+    let call: CheckedCall
+    /// Nil if the method takes no batches.
+    let batchSize: Int?
+
+    init(_ method: String, _ options: TaskOptions, _ call: CheckedCall, batchSize: Int?) {
+        (self.method, self.options, self.call, self.batchSize) = (method, options, call, batchSize)
+    }
+
+    func matches(_ other: CallKind) -> Bool {
+        self === other || method == other.method && options == other.options
+    }
+}
+
+/// One call of a pool. It is no task until an actor takes it, and may be part of several tasks in turn.
+///
+/// Unchecked because its variables are only used under the lock of its pool.
+final class PooledCall: @unchecked Sendable {
+    enum Place {
+        /// It waits for the tasks among its arguments.
+        case blocked
+        case queued
+        case sent(PoolTask)
+        /// Its task has ended, and the value is on its way.
+        case fetching
+        case over
+    }
+
+    /// What is needed to send it.
+    struct Request {
+        let encoding: NeutralEncoding
+        let envelope: [UInt8]
+        let rows: BatchRows?
+        let dependencies: [TaskHandle]
+    }
+
+    private static let numbers = Atomic<UInt64>(0)
+
+    let kind: CallKind
+    /// What its callers wait for. Its id is of no session, so the session ignores requests about it.
+    let entry: TaskEntry
+    let since: Instant
+    let deadline: Instant
+    /// The credit that it has taken.
+    let bytes: Int
+    let isOfMap: Bool
+    let hasLists: Bool
+    /// Nil once it is over.
+    var request: Request?
+    var place = Place.queued
+    /// The task that has ended it, while others may ask for that task's value.
+    var lastTask: TaskHandle?
+    /// The most calls of a batch that it may be part of.
+    var companyMax = Int.max
+    var isCancelled = false
+    /// The outcome of the task in which its actor has died, if it is being repeated after that.
+    var loss: ReceivedOutcome?
+    var losses = 0
+
+    init(_ kind: CallKind, _ request: Request, bytes: Int, isOfMap: Bool, now: Instant) {
+        let number = Self.numbers.add(1, ordering: .relaxed).newValue
+        entry = TaskEntry(id: TaskID(session: SessionID(0), sequence: number), kind.call)
+        (self.kind, self.request, self.bytes, self.isOfMap, since) = (kind, request, bytes, isOfMap, now)
+        hasLists = request.rows?.areLists == true
+        deadline = kind.options.deadline.map { now + Interval($0) } ?? .distantFuture
+        // The places of tasks among the arguments are numbered for each call.
+        if !request.dependencies.isEmpty { companyMax = 1 }
+    }
+
+    var isQueued: Bool { if case .queued = place { true } else { false } }
+    var isOver: Bool { if case .over = place { true } else { false } }
+    var task: PoolTask? { if case .sent(let task) = place { task } else { nil } }
+    var isStream: Bool { kind.call.options.isStream }
+    var rowCount: Int { request?.rows?.count ?? 1 }
+
+    /// The end of a call that the pool itself has ended.
+    func end(_ status: OutcomeStatus, _ reason: OutcomeReason, _ what: String) -> TaskEnd {
+        let attempt = AttemptID(task: task?.handle.entry.id ?? entry.id, number: task == nil ? 0 : 1)
+        let head = OutcomeHead(
+            attempt: attempt, status: status, reason: reason, parts: 0, worker: SessionID(0))
+        let detail = "\(kind.call.options.name ?? kind.method) \(what)"
+        return .outcome(ReceivedOutcome(head: head, backend: "", detail: detail, parts: [], isLeft: false))
+    }
+}
+
+/// An unfinished task of a pool: one call, or a batch.
+///
+/// Unchecked because its variables are only used under the lock of its pool.
+final class PoolTask: @unchecked Sendable {
+    let handle: TaskHandle
+    let replica: Replica
+    /// With the number of elements that each has added to the batch.
+    let calls: [(call: PooledCall, rows: Int)]
+    let sentAt: Instant
+    /// Whether its actor had no other task of the pool.
+    let isAlone: Bool
+    let isDirect: Bool
+    /// Whether it has to stay with its actor: others know its id, or it may crash an actor.
+    var isFixed = false
+    var hasStarted = false
+    var isRecalled = false
+
+    init(_ handle: TaskHandle, _ replica: Replica, _ calls: [PooledCall], isDirect: Bool, now: Instant) {
+        (self.handle, self.replica, self.isDirect, sentAt) = (handle, replica, isDirect, now)
+        self.calls = calls.map { ($0, $0.rowCount) }
+        isAlone = replica.load == 0
+    }
+}
+
+/// What the handle of a pool's call has in place of a task.
+struct PoolTicket: Sendable {
+    let pool: PoolDispatcher
+    let call: PooledCall
+    /// Its task, if an actor has taken it at once. The caller can then read a direct answer itself.
+    let firstTask: TaskID?
+}
+
+extension Interval {
+    /// For a duration that was checked against a limit.
+    init(_ duration: Duration) {
+        let (seconds, attoseconds) = duration.components
+        self.init(nanoseconds: seconds * 1_000_000_000 + attoseconds / 1_000_000_000)
+    }
+}

@@ -1,0 +1,101 @@
+import Foundation
+import Isthmus
+import TestSupport
+
+/// A Python class for pools, and the folder through which a test steers and watches it.
+final class PoolModel: Sendable {
+    static let constructor = TaskFunction.python(
+        source: """
+            import ctypes, os, signal, time
+            class Model:
+                def __init__(self, folder, version="v1"):
+                    self.folder, self.version = folder, version
+                    self.note("starts", os.getpid())
+                    while self.has("loading"): time.sleep(0.002)
+                    if version == "bad" or self.has("broken"): raise OSError("no weights")
+                def has(self, name): return os.path.exists(f"{self.folder}/{name}")
+                def note(self, name, value):
+                    with open(f"{self.folder}/{name}", "a") as file: file.write(f"{value}\\n")
+                def pid(self): return os.getpid()
+                def which(self): return self.version
+                def echo(self, value):
+                    self.note("ran", value)
+                    return value
+                def hold(self, gate):
+                    self.note("holding", os.getpid())
+                    while not self.has(gate): time.sleep(0.002)
+                    return self.version
+                def compiled(self):
+                    os.mkfifo(f"{self.folder}/pipe")
+                    signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+                    ctypes.PyDLL(None).open(f"{self.folder}/pipe".encode(), os.O_RDONLY)
+                    signal.pthread_sigmask(signal.SIG_SETMASK, [])
+                def tokens(self, gate):
+                    yield os.getpid()
+                    self.hold(gate)
+                    yield os.getpid()
+                def double(self, numbers, plus=None):
+                    self.note("batches", len(numbers))
+                    if -1 in numbers: raise ValueError("negative")
+                    if -2 in numbers: os._exit(1)
+                    if -3 in numbers: return numbers[1:]
+                    plus = plus or [0] * len(numbers)
+                    return [object() if n == -4 else 2 * n + more for n, more in zip(numbers, plus)]
+                def rows(self, numbers, width):
+                    import numpy
+                    return numpy.array(numbers, "f4")[:, None] * numpy.ones(width[0], "f4")
+            """, name: "Model")
+
+    let folder = NSTemporaryDirectory() + "/isthmus-test-\(UUID().uuidString)"
+
+    init() throws {
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    }
+
+    deinit { try? FileManager.default.removeItem(atPath: folder) }
+
+    func pool(
+        size: Int = 2, _ options: ActorOptions = ActorOptions(), serving: ServingOptions? = ServingOptions(),
+        client: Client? = nil
+    ) async throws -> ActorPool {
+        let client = if let client { client } else { try await SharedCluster.client }
+        let pool =
+            if let serving {
+                try await client.actorPool(
+                    Self.constructor, folder, size: size, options: options, serving: serving)
+            } else {
+                try await client.actorPool(Self.constructor, folder, size: size, options: options)
+            }
+        try await pool.ready()
+        return pool
+    }
+
+    func create(_ name: String) {
+        _ = FileManager.default.createFile(atPath: "\(folder)/\(name)", contents: nil)
+    }
+    func remove(_ name: String) throws { try FileManager.default.removeItem(atPath: "\(folder)/\(name)") }
+    func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: "\(folder)/\(name)") }
+
+    /// What the actors have noted under this name.
+    func numbers(_ name: String) -> [Int] {
+        let text = (try? String(contentsOfFile: "\(folder)/\(name)", encoding: .utf8)) ?? ""
+        return text.split(separator: "\n").compactMap { Int($0) }
+    }
+
+    /// Occupies one place of the pool until the file `gate` exists.
+    @discardableResult func hold(_ pool: ActorPool, until gate: String = "open") async throws -> RemoteTask<
+        String
+    > {
+        let before = numbers("holding").count
+        let call = try await pool.call("hold", gate, as: String.self)
+        try await eventually("the call runs") { numbers("holding").count > before }
+        return call
+    }
+
+    /// Lets `compiled` return.
+    func endCompiledCode() throws {
+        let pipe = unsafe open("\(folder)/pipe", O_WRONLY)
+        close(pipe)
+        try remove("pipe")
+    }
+}
