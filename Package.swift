@@ -234,6 +234,12 @@ folder(
     "Sources/Operations",
     [
         ours("Inspection", ["Wire", "TaskModel"]),
+        ours(
+            "PlainControl",
+            [
+                "SchedulerServer", "Inspection", "MetricStore", "Wire", "TaskModel", "Posix", logging,
+                lifecycle,
+            ]),
         ours("PortGuard", ["TaskModel", nioCore]),
         .target(
             name: "ControlAPI",
@@ -247,7 +253,8 @@ folder(
             "ControlServer",
             [
                 "ControlAPI", "SchedulerServer", "WorkerServer", "Wire", "TaskModel", "Posix", "MetricStore",
-                "Inspection", "PortGuard", logging, coreMetrics, lifecycle, grpcCore,
+                "Inspection", "PlainControl", "PortGuard", logging, coreMetrics, lifecycle, grpcCore,
+                operations("GRPCInProcessTransport", "grpc-swift-2"),
                 operations("GRPCNIOTransportHTTP2TransportServices", "grpc-swift-nio-transport"),
                 operations("GRPCProtobuf", "grpc-swift-protobuf"), nioCore, nioPosix,
                 operations("NIOHPACK", "swift-nio-http2"),
@@ -320,7 +327,7 @@ folder(
             "IsthmusEmbedded",
             [
                 "Isthmus", "IsthmusLifecycle", "LocalCluster", "ExecutorProgram", "CEmbedded", "TaskModel",
-                "Posix", argumentParser, logging,
+                "PlainControl", "SchedulerServer", "Posix", argumentParser, logging, lifecycle,
             ]),
     ])
 
@@ -341,7 +348,7 @@ folder(
                 "SessionTransport", "ObjectStore", "StateStore", "RedisStore", "TaskModel", "ZeroMQ", "Posix",
                 "Isthmus", "Wire", "GossipCore", "Membership", "Autoscaler", "ScalingCore",
                 "SettingsFile", "MetricStore", "Inspection", "MonitorState", "Monitor", "Dashboard",
-                "NodeCommands", argumentParser, logging, coreMetrics, lifecycle, grpcCore,
+                "NodeCommands", "PlainControl", argumentParser, logging, coreMetrics, lifecycle, grpcCore,
                 protobuf,
             ]),
         standalone("LocalCommand", ["LocalCluster", "NodeCommands", argumentParser]),
@@ -495,7 +502,10 @@ folder(
     [
         tests(
             "IsthmusTests",
-            ["Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", argumentParser, logging])
+            [
+                "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", "MetricStore", argumentParser,
+                logging, coreMetrics,
+            ])
     ])
 
 folder(

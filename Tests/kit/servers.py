@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import queue
 import shutil
 import subprocess
 import sys
+import tempfile
 import threading
 
 from kit.cluster import DEADLINE_SECONDS, RELEASE, children_of
@@ -51,12 +53,19 @@ def machine(folder, python, *wheels):
     }
 
 
+@contextlib.contextmanager
+def runtime_folder():
+    """The variable for clusters that other tests do not see. Sockets need a shorter path than pytest's."""
+    with tempfile.TemporaryDirectory(dir="/tmp", ignore_cleanup_errors=True) as folder:
+        yield {"XDG_RUNTIME_DIR": folder}
+
+
 class Server:
-    def __init__(self, program, folder, variables):
+    def __init__(self, program, folder, variables, prefix=()):
         self._log = folder / "server.log"
         with self._log.open("ab") as log:
             self.process = subprocess.Popen(
-                [program], env=variables, cwd=folder, text=True, bufsize=1,
+                [*prefix, program], env=variables, cwd=folder, text=True, bufsize=1,
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
             )  # fmt: skip
         self._lines = queue.SimpleQueue()

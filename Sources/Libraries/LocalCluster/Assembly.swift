@@ -144,6 +144,7 @@ package struct Assembly {
         removeFile(directory + "/scheduler.ipc")
         removeFile(directory + "/scheduler.ipc.lock")
         removeFile(ClusterPlaces.controlSocket(in: directory))
+        removeFile(ClusterPlaces.plainSocket(in: directory))
         removeEmptyFolder(directory)
     }
 }

@@ -1,4 +1,3 @@
-internal import Logging
 package import MetricStore
 package import SchedulerServer
 package import ServiceLifecycle
@@ -37,29 +36,4 @@ package protocol SchedulerGroup: Sendable {
 
     /// Waits until all of them serve.
     func readyLine(slots: Int?) async throws -> String
-}
-
-/// Adds nothing: the scheduler stands alone, with its state in memory.
-package struct NoParts: ClusterParts {
-    private struct Group: SchedulerGroup {
-        let scheduler: SchedulerService
-
-        var services: [ServiceGroupConfiguration.ServiceConfiguration] { [.init(service: scheduler)] }
-
-        func readyLine(slots: Int?) async throws -> String {
-            try ReadyLine(addresses: await scheduler.listening(), control: "", slots: slots).text()
-        }
-    }
-
-    package init() {}
-
-    package var scaledWorkersMax: Int? { nil }
-
-    package func apply(to configuration: inout SchedulerConfiguration) {}
-
-    package func group(for plan: SchedulerPlan) -> any SchedulerGroup {
-        Group(
-            scheduler: SchedulerService(
-                configuration: plan.configuration, context: plan.context, logger: Logger(label: "scheduler")))
-    }
 }

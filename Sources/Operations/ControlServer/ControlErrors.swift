@@ -6,7 +6,7 @@ extension ControlError: RPCErrorConvertible {
     package var rpcErrorCode: RPCError.Code {
         switch self {
         case .unknownTask, .unknownNode: .notFound
-        case .notAWorker, .standby: .failedPrecondition
+        case .notAWorker, .standby, .failed: .failedPrecondition
         case .busy, .tooManyWatchers: .resourceExhausted
         case .stopped: .unavailable
         }

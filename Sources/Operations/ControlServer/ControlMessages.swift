@@ -1,6 +1,6 @@
 package import ControlAPI
 internal import Inspection
-internal import MetricStore
+internal import PlainControl
 internal import SchedulerCore
 package import SchedulerServer
 internal import SwiftProtobuf
@@ -17,7 +17,7 @@ extension Interval {
 }
 
 extension Isthmus_Control_V1_StatusResponse {
-    init(_ status: ClusterStatus, residentBytes: UInt64, metrics: [MetricSample]) {
+    init(_ status: ClusterStatus, of process: ProcessFigures) {
         self.init()
         name = status.name
         version = status.version
@@ -25,7 +25,7 @@ extension Isthmus_Control_V1_StatusResponse {
         uptimeUs = status.uptime.microseconds
         pid = UInt32(clamping: status.processID)
         addresses = status.addresses
-        self.residentBytes = residentBytes
+        residentBytes = process.residentBytes
         payloadBytes = UInt64(clamping: status.payloadBytes)
         stopping = status.stopping
         clients = UInt32(clamping: status.clients)
@@ -38,10 +38,10 @@ extension Isthmus_Control_V1_StatusResponse {
         valuesLost = status.counters.valuesLost
         valuesRecomputed = status.counters.recomputed
         stateTrouble = status.stateTrouble ?? ""
-        self.metrics = metrics.map { sample in
+        metrics = process.metrics.map { sample in
             var metric = Isthmus_Control_V1_Metric()
             metric.name = sample.name
-            for (name, value) in sample.labels { metric.labels[name] = value }
+            metric.labels = sample.labels
             metric.value = sample.value
             return metric
         }

@@ -1,7 +1,7 @@
 internal import ControlAPI
 internal import GRPCCore
 internal import Inspection
-internal import MetricStore
+internal import PlainControl
 internal import SchedulerServer
 internal import ServiceLifecycle
 internal import SwiftProtobuf
@@ -10,15 +10,13 @@ internal import TaskModel
 /// Implements the calls of the control API.
 struct ControlRequests<Cluster: ControlledCluster>: API.SimpleServiceProtocol {
     let cluster: Cluster
-    let metrics: MetricsRegistry
+    let process: @Sendable () async throws -> ProcessFigures
     let views: [View]
 
     func status(
         request: Isthmus_Control_V1_StatusRequest, context: ServerContext
     ) async throws -> Isthmus_Control_V1_StatusResponse {
-        .init(
-            try await cluster.status(), residentBytes: ProcessMemory.residentBytes(),
-            metrics: metrics.samples())
+        .init(try await cluster.status(), of: try await process())
     }
 
     func listNodes(

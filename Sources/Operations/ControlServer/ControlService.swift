@@ -5,6 +5,7 @@ package import Inspection
 package import Logging
 package import MetricStore
 internal import NIOCore
+internal import PlainControl
 internal import Posix
 internal import ServiceLifecycle
 package import TaskModel
@@ -54,7 +55,7 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
         server = GRPCServer(
             transport: transport,
             services: [
-                ControlRequests(cluster: cluster, metrics: metrics, views: views),
+                ControlRequests(cluster: cluster, process: { ProcessFigures(metrics) }, views: views),
                 BrokerRequests(cluster: cluster),
                 ServicesRequests(cluster: cluster), HealthRequests(cluster: cluster),
             ], interceptorPipeline: interceptors)

@@ -18,15 +18,17 @@ package enum ClusterPlaces {
     }
 
     package static func controlSocket(in directory: String) -> String { directory + "/control.sock" }
+    /// What a cluster of IsthmusEmbedded has in place of a control socket.
+    package static func plainSocket(in directory: String) -> String { directory + "/plain.sock" }
     package static func schedulerAddress(in directory: String) -> String {
         "ipc://\(directory)/scheduler.ipc"
     }
 
-    /// The control sockets under the base directory that a scheduler is serving, sorted by name.
-    package static func liveControlSockets() -> [String] {
+    /// The sockets of one kind under the base directory that a scheduler is serving, sorted by name.
+    package static func liveSockets(_ socket: (_ directory: String) -> String) -> [String] {
         let base = ClusterFolder.path
         let names = (try? FileManager.default.contentsOfDirectory(atPath: base)) ?? []
-        return names.sorted().map { controlSocket(in: "\(base)/\($0)") }.filter(UnixListener.isServed(path:))
+        return names.sorted().map { socket("\(base)/\($0)") }.filter(UnixListener.isServed(path:))
     }
 
     /// Converts a path from the command line to an absolute path.

@@ -35,7 +35,7 @@ struct ServicesRequests<Cluster: ControlledCluster>: Isthmus_Broker_V1_Services.
         }
     }
 
-    private func read(
+    func read(
         _ request: Isthmus_Broker_V1_CallRequest
     ) throws(RPCError) -> (ValueForm, arguments: NeutralValue, values: [EncodedValue]) {
         var arguments = NeutralValue.null
@@ -47,8 +47,7 @@ struct ServicesRequests<Cluster: ControlledCluster>: Isthmus_Broker_V1_Services.
         return (try ValueForm(request.form), arguments, try BrokerValue.payloads(of: request.values))
     }
 
-    private func response(to reply: ServiceReply, in form: ValueForm) throws -> Isthmus_Broker_V1_CallResponse
-    {
+    func response(to reply: ServiceReply, in form: ValueForm) throws -> Isthmus_Broker_V1_CallResponse {
         try .with {
             $0.result = form.value(of: EncodedValue(.neutral, try reply.value.encoded()))
             $0.values = reply.values.map(form.value)

@@ -3,8 +3,11 @@ internal import ControlAPI
 internal import ControlServer
 internal import FoundationEssentials
 internal import GRPCCore
+internal import Inspection
 internal import LocalCluster
+internal import PlainControl
 internal import Posix
+internal import Wire
 
 /// Options that select the cluster for a command.
 struct ControlOptions: ParsableArguments {
@@ -37,11 +40,22 @@ struct ControlOptions: ParsableArguments {
         _ body: @Sendable @escaping (ClusterCalls) async throws -> Result
     ) async throws -> Result {
         let address = try address()
-        let client = ControlClient(address)
-        let metadata = client.metadata
         do {
-            return try await client.withAllCalls { calls, services in
-                try await body(ClusterCalls(calls: calls, services: services, metadata: metadata))
+            switch address {
+            case .api(let address):
+                let client = ControlClient(address)
+                let metadata = client.metadata
+                return try await client.withAllCalls { calls, services in
+                    try await body(ClusterCalls(calls: calls, services: services, metadata: metadata))
+                }
+            case .plain(let path):
+                let client = PlainControlClient(path: path)
+                let views = [StackReport.view { try await client.call($0, verb: $1, name: $2).value }]
+                return try await client.withAllCalls(views: views) { calls, services in
+                    try await body(
+                        ClusterCalls(
+                            calls: calls, services: services, metadata: [:], onlyViews: views.map(\.name)))
+                }
             }
         } catch let error as RPCError {
             throw failure(error, at: address)
@@ -50,7 +64,7 @@ struct ControlOptions: ParsableArguments {
 
     /// The address for clients of a cluster on this machine. Its socket is beside the control socket.
     func schedulerAddress() throws -> String {
-        guard case .unix(let path) = try address(), let slash = path.lastIndex(of: "/") else {
+        guard let path = try address().socket, let slash = path.lastIndex(of: "/") else {
             throw CommandFailure(
                 "this command asks the scheduler as a client, which an https address does not allow: give "
                     + "--scheduler tcp://HOST:PORT and --keys FILE", code: .usage)
@@ -58,40 +72,32 @@ struct ControlOptions: ParsableArguments {
         return ClusterPlaces.schedulerAddress(in: String(path[..<slash]))
     }
 
-    private func address() throws -> ControlAddress {
+    private func address() throws -> ClusterAddress {
         if let given = control ?? ClusterPlaces.environment("ISTHMUS_CONTROL") { return try parse(given) }
-        let live = ClusterPlaces.liveControlSockets()
-        if live.count == 1 { return .unix(path: live[0]) }
-        if live.isEmpty {
-            throw CommandFailure(
-                "no cluster runs under \(ClusterFolder.path); start one with `isthmus up`, or name one with "
-                    + "--control PATH or ISTHMUS_CONTROL", code: .noCluster)
-        }
-        throw CommandFailure(
-            "several clusters run here; choose one with --control PATH or ISTHMUS_CONTROL:\n"
-                + live.map { "  \($0)" }.joined(separator: "\n"), code: .noCluster)
+        return try LocalClusters.only()
     }
 
-    private func parse(_ text: String) throws -> ControlAddress {
-        if text.hasPrefix("https://") { return try https(String(text.dropFirst("https://".count))) }
+    private func parse(_ text: String) throws -> ClusterAddress {
+        if text.hasPrefix("https://") { return .api(try https(String(text.dropFirst("https://".count)))) }
         if text.contains("://") && !text.hasPrefix("unix://") {
             throw CommandFailure(
                 "control address \"\(text)\": give the path of a control socket, or https://HOST:PORT",
                 code: .usage)
         }
         var path = ClusterPlaces.absolute(text.hasPrefix("unix://") ? String(text.dropFirst(7)) : text)
-        if ClusterPlaces.isFolder(path) { path = ClusterPlaces.controlSocket(in: path) }
-        guard UnixListener.isServed(path: path) else {
+        guard let found = LocalClusters.at(path) else {
+            if ClusterPlaces.isFolder(path) { path = ClusterPlaces.controlSocket(in: path) }
             throw CommandFailure(
                 "no scheduler listens at \(path); start one with `isthmus up --directory DIR`, or see which "
                     + "run under \(ClusterFolder.path)", code: .noCluster)
         }
+        path = found.socket ?? path
         for (option, value) in [("--token-file", tokenFile), ("--authority", authority)] where value != nil {
             throw CommandFailure(
                 "\(option) is for https addresses, and \(path) is a socket of this machine: leave it out",
                 code: .usage)
         }
-        return .unix(path: path)
+        return found
     }
 
     private func https(_ rest: String) throws -> ControlAddress {
@@ -113,11 +119,11 @@ struct ControlOptions: ParsableArguments {
         }
     }
 
-    private func failure(_ error: RPCError, at address: ControlAddress) -> CommandFailure {
+    private func failure(_ error: RPCError, at address: ClusterAddress) -> CommandFailure {
         let place =
             switch address {
-            case .unix(let path): path
-            case .https(let host, let port, _, _): "https://\(host):\(port)"
+            case .api(.unix(let path)), .plain(let path): path
+            case .api(.https(let host, let port, _, _)): "https://\(host):\(port)"
             }
         if error.code == .deadlineExceeded {
             return CommandFailure("the scheduler at \(place) did not answer in time; try again")
@@ -139,8 +145,10 @@ struct ControlOptions: ParsableArguments {
 
 /// The calls of one connection, with their metadata and options.
 struct ClusterCalls: Sendable {
-    let calls: ControlClient.Calls
-    let services: ControlClient.ServiceCalls
+    let calls: any Isthmus_Control_V1_Control.ClientProtocol
+    let services: any Isthmus_Broker_V1_Services.ClientProtocol
     let metadata: Metadata
+    /// The views of a cluster of IsthmusEmbedded; nil for a cluster that has all.
+    var onlyViews: [String]?
     var options: CallOptions { ControlClient.options }
 }

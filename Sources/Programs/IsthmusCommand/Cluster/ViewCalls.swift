@@ -3,6 +3,7 @@ internal import ControlServer
 internal import GRPCCore
 internal import Inspection
 internal import LocalCluster
+internal import PlainControl
 internal import SwiftProtobuf
 
 extension ClusterCalls {
@@ -10,6 +11,7 @@ extension ClusterCalls {
     func view<Report: Decodable>(
         _ name: String, _ arguments: [String: String] = [:], as type: Report.Type
     ) async throws -> Report {
+        if onlyViews?.contains(name) == false { throw CommandFailure(PlainControlClient.refusal) }
         do {
             let response = try await calls.inspect(
                 .with { ($0.view, $0.arguments) = (name, arguments) }, metadata: metadata,

@@ -34,13 +34,19 @@ struct StackReport: Codable, Sendable {
     let stack: String
 
     static func view(of control: SchedulerControl) -> View {
+        view { try await control.call($0, verb: $1, name: $2) }
+    }
+
+    /// - Parameter call: takes a service, a verb and a name, and returns the value of the reply.
+    static func view(call: @escaping @Sendable (String, String, String) async throws -> NeutralValue) -> View
+    {
         View("stack", parameters: ["id"]) { arguments in
             let text = try arguments.text("id")
             guard let id = TaskID(text) else {
                 throw ViewFailure(
                     .invalid, "\"\(text.prefix(80))\" is no task's id; `isthmus tasks` lists them")
             }
-            let reply = try await control.call(DebugMessage.service, verb: "stack", name: "\(id)")
+            let reply = try await call(DebugMessage.service, "stack", "\(id)")
             guard let stack = reply.string else {
                 throw ViewFailure(.notFound, reply["message"]?.string ?? "")
             }

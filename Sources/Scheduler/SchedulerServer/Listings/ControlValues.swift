@@ -4,7 +4,7 @@ package import Wire
 
 /// The state of the cluster, as `isthmus status` shows it. `counters` are totals since the start of the
 /// process; all other numbers are current.
-package struct ClusterStatus: Hashable, Sendable {
+package struct ClusterStatus: Hashable, Sendable, Codable {
     package var name: String
     package var version: String
     /// 0 for a standby.
@@ -31,7 +31,7 @@ package struct ClusterStatus: Hashable, Sendable {
 }
 
 /// An object store with the figures that it reported last.
-package struct StoreStatus: Hashable, Sendable {
+package struct StoreStatus: Hashable, Sendable, Codable {
     /// Those of its worker, or `SessionID.scheduler` and "scheduler".
     package var session: SessionID
     package var name: String
@@ -39,7 +39,7 @@ package struct StoreStatus: Hashable, Sendable {
 }
 
 /// The number of tasks in each state.
-package struct TaskCounts: Hashable, Sendable {
+package struct TaskCounts: Hashable, Sendable, Codable {
     /// Waiting for dependencies, or for the delay before the next attempt.
     package var waiting = 0
     /// Waiting for a slot.
@@ -55,7 +55,7 @@ package struct TaskCounts: Hashable, Sendable {
 }
 
 /// Totals since the start of the process.
-package struct SchedulerCounters: Hashable, Sendable {
+package struct SchedulerCounters: Hashable, Sendable, Codable {
     package var submitted: UInt64 = 0
     package var duplicates: UInt64 = 0
     package var assigned: UInt64 = 0
@@ -103,15 +103,15 @@ package struct ResourceUse: Hashable, Sendable, Codable {
 }
 
 /// One worker or client. Every listing of them, for operators or for clients, is converted from this value.
-package struct NodeStatus: Hashable, Sendable {
-    package enum Kind: String, Hashable, Sendable, CaseIterable {
+package struct NodeStatus: Hashable, Sendable, Codable {
+    package enum Kind: String, Hashable, Sendable, Codable, CaseIterable {
         case worker
         case client
     }
 
     /// `silent`: nothing was received for longer than two heartbeats, but the lease has not expired.
     /// `draining`: the worker finishes its running tasks and accepts no new ones.
-    package enum State: String, Hashable, Sendable, CaseIterable {
+    package enum State: String, Hashable, Sendable, Codable, CaseIterable {
         case connected
         case silent
         case draining
@@ -162,7 +162,7 @@ package struct NodeStatus: Hashable, Sendable {
 }
 
 /// The state of a task. Ended tasks are known until `Limits.endedTasksKeptMax` others have ended after them.
-package enum TaskState: String, Hashable, Sendable, CaseIterable {
+package enum TaskState: String, Hashable, Sendable, Codable, CaseIterable {
     case waiting
     case ready
     case assigned
@@ -171,7 +171,7 @@ package enum TaskState: String, Hashable, Sendable, CaseIterable {
 }
 
 /// Selects the tasks that `tasks(_:limit:after:)` lists. Nil matches everything.
-package struct TaskFilter: Hashable, Sendable {
+package struct TaskFilter: Hashable, Sendable, Codable {
     package var states: Set<TaskState>
     package var session: SessionID?
     package var worker: SessionID?
@@ -185,7 +185,7 @@ package struct TaskFilter: Hashable, Sendable {
 }
 
 /// One task in a listing.
-package struct TaskSummary: Hashable, Sendable {
+package struct TaskSummary: Hashable, Sendable, Codable {
     package var id: TaskID
     package var state: TaskState
     /// The option `name`, or the function's import path or registered name; empty if neither is known.
@@ -205,7 +205,7 @@ package struct TaskSummary: Hashable, Sendable {
 }
 
 /// The position where a listing continues. It is opaque: convert it to text, and back with `init?(_:)`.
-package struct TaskCursor: Hashable, Sendable, CustomStringConvertible {
+package struct TaskCursor: Hashable, Sendable, Codable, CustomStringConvertible {
     let position: UInt64
 
     init(position: UInt64) { self.position = position }
@@ -219,13 +219,13 @@ package struct TaskCursor: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// One page of a listing, and the position of the next one; nil if there are no more tasks.
-package struct TaskPage: Hashable, Sendable {
+package struct TaskPage: Hashable, Sendable, Codable {
     package var tasks: [TaskSummary]
     package var next: TaskCursor?
 }
 
 /// Everything that is known about one task, including a text that says why it is waiting.
-package struct TaskExplanation: Hashable, Sendable {
+package struct TaskExplanation: Hashable, Sendable, Codable {
     package var task: TaskSummary
     /// One sentence that says what the task is doing and why, e.g. "waits for a worker with Python 3.12:
     /// connected workers have 3.11 (2 workers)".
@@ -237,7 +237,7 @@ package struct TaskExplanation: Hashable, Sendable {
 }
 
 /// One part of a task's captured output.
-package struct TaskOutputPart: Hashable, Sendable {
+package struct TaskOutputPart: Hashable, Sendable, Codable {
     package var kind: OutcomePart
     package var codec: Codec
     package var bytes: [UInt8]
@@ -250,7 +250,7 @@ package struct TaskOutputPart: Hashable, Sendable {
 }
 
 /// The captured output of a task, as far as it is still kept.
-package struct TaskOutput: Hashable, Sendable {
+package struct TaskOutput: Hashable, Sendable, Codable {
     package var id: TaskID
     package var state: TaskState
     /// In the order of the outcome: standard output, standard error, log, traceback.
@@ -284,7 +284,7 @@ package struct ClusterEvent: Hashable, Sendable {
 }
 
 /// Why the request of an operator failed. `description` says what to do.
-package enum ControlError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum ControlError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
     /// The task has not arrived yet, was never submitted, or ended so long ago that it is forgotten.
     case unknownTask(TaskID)
     case unknownNode(SessionID)
@@ -296,9 +296,12 @@ package enum ControlError: Error, Hashable, Sendable, CustomStringConvertible {
     case standby
     /// Too many watchers are connected.
     case tooManyWatchers(limit: Int)
+    /// A cluster in another process cannot be asked, or lacks what was asked for.
+    case failed(String)
 
     package var description: String {
         switch self {
+        case .failed(let why): why
         case .standby: "this scheduler is a standby; ask the leader"
         case .unknownTask(let id):
             "no task \(id): it has not arrived yet or was never submitted, its session is closed, or it "
