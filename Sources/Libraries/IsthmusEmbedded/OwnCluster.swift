@@ -39,7 +39,13 @@ enum OwnCluster {
             throw IsthmusError.connection(
                 "there is no python3 on the PATH: install Python 3.10 or later, or give its path as python:")
         }
-        var environment = [Role.variable: String(resources)]
+        if let folder = ProgramBundle.wantedFolder {
+            ProgramBundle.make(
+                in: folder, python: python, program: program, resources: String(resources),
+                packages: needs.packages)
+        }
+        var environment = ProgramBundle.environment(for: String(resources))
+        environment[Role.variable] = String(resources)
         let lent = try await lend(to: python, from: String(resources), needs)
         if !lent.isEmpty {
             let others = environmentVariable("PYTHONPATH").flatMap { $0.isEmpty ? nil : [$0] } ?? []
@@ -55,7 +61,7 @@ enum OwnCluster {
         let script = resources + "/isthmus_bridge/packages/essentials.py"
         let result: ExternalCommand.Result
         do {
-            result = try await ExternalCommand([python, script] + (needs.installsPackages ? ["--uv"] : []))
+            result = try await ExternalCommand([python, script] + (needs.packages == nil ? [] : ["--uv"]))
                 .run(timeout: Limits.essentialsTimeout)
         } catch {
             throw IsthmusError.connection("the embedded cluster cannot be started: \(error)")

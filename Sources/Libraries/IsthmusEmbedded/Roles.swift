@@ -43,7 +43,11 @@ public func isthmusBeforeMain() {
             CxxRuntime.preferNewer(beside: library)
         }
         runExecutor(arguments)
-    case nil: ClusterCommand.builtIn.withLock { $0 = OwnCluster.command }
+    case nil:
+        if ProgramBundle.wantedFolder != nil, environmentVariable("ISTHMUS_BINARY")?.isEmpty == false {
+            ProgramBundle.fail("ISTHMUS_BINARY names an installation, which a bundle does not use: unset it")
+        }
+        ClusterCommand.builtIn.withLock { $0 = OwnCluster.command }
     }
 }
 
@@ -57,7 +61,7 @@ private struct BuiltInUp: AsyncParsableCommand {
 
     func run() async throws {
         log.bootstrap(isEmbedded: true)
-        try await Assembly(scheduler: scheduler, store: store, parts: NoParts())
+        try await Assembly(scheduler: scheduler, store: store, parts: EmbeddedParts())
             .run(with: worker, isEmbedded: true, own: ownExecutor())
     }
 }

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from isthmus_bridge.oldest import OLDEST, numbers
-from isthmus_bridge.packages import local, origins, tables
+from isthmus_bridge.packages import bundle, local, origins, tables
 from isthmus_bridge.packages.cache import Entry
 from isthmus_bridge.packages.plans import PackagesError, Plan, name_of
 from isthmus_bridge.packages.projects import Project
@@ -38,6 +38,8 @@ def provide(plan: Plan, say: Callable[[str, str], None]) -> str:
     """
     specs = filter(None, map(importlib.util.find_spec, _LENT))
     lent = dict(_link(spec.name, os.path.realpath(spec.origin)) for spec in specs if spec.origin)
+    if bundle.FOLDER.exists():
+        return _provide_bundled(plan, lent)
     tree = Tree(plan, Path("/client"))
     settings = Settings(tree)
     if names := settings.lacking():
@@ -64,6 +66,21 @@ def provide(plan: Plan, say: Callable[[str, str], None]) -> str:
                 say("progress", f"the packages are ready after {time.monotonic() - began:.1f} s")
                 return str(entry.environment)
     say("note", notes.read_text("utf-8"))
+    return str(entry.environment)
+
+
+def _provide_bundled(plan: Plan, lent: dict[str, str]) -> str:
+    """A program that has brought its packages along installs none."""
+    own = bundle.Bundle()
+    own.check(plan)
+    lent = {name: path for name, path in lent.items() if not own.has(name)}
+    entry = Entry(own.digest(lent))
+    with entry.alone(lambda: None):
+        if not entry.is_complete:
+            with entry.building():
+                own.link(entry.environment)
+                _lend(entry.environment / bundle.SITE, lent)
+    entry.remove_unused()
     return str(entry.environment)
 
 
@@ -118,7 +135,7 @@ def _build(plan: Plan, uv: Uv, lent: dict[str, str]) -> None:
             options.append("--require-hashes")
         uv.use(settings)
         _install(uv, asked, options)
-    site = uv.target / f"lib/python{sys.version_info[0]}.{sys.version_info[1]}/site-packages"
+    site = uv.target / bundle.SITE
     for info in site.glob("*.dist-info"):
         name, found = origins.release_of(info.name)
         if name in {"cloudpickle", "pyzmq"} and numbers(found) < numbers(OLDEST[name]):

@@ -4,7 +4,8 @@ A Swift program with IsthmusEmbedded runs this file before it starts its cluster
 asks for packages. The interpreter's own folders are never changed. It prints these lines:
 
     isthmus note TEXT
-    isthmus folder PATH   for `PYTHONPATH`. It has only what the interpreter lacks, so it hides nothing
+    isthmus folder PATH   for `PYTHONPATH`. It has only what the interpreter lacks, so it hides nothing;
+                          those of a bundle are always used
 """
 
 from __future__ import annotations
@@ -21,6 +22,12 @@ from pathlib import Path
 from typing import Final
 
 PINS: Final = {"cloudpickle": "3.1.2", "tomli": "2.5.0", "uv": "0.13.15"}
+
+
+def check_version() -> None:
+    """Exit if this Python is too old."""
+    if sys.version_info[:2] < (3, 10):  # noqa: UP036 - nobody has checked this Python yet
+        sys.exit(f"it is Python {platform.python_version()}, and Isthmus needs 3.10 or later")
 
 
 def _lacking(needs_uv: bool) -> list[str]:
@@ -79,12 +86,12 @@ def _install(requirements: list[str], folder: Path) -> None:
     print(f"isthmus note installed {names} in {folder}")
 
 
-def _fetched(requirements: list[str], bridge: Path) -> Path:
-    spec = importlib.util.spec_from_file_location("isthmus_bridge", bridge / "__init__.py")
-    assert spec is not None
-    sys.modules[spec.name] = importlib.util.module_from_spec(spec)
+def fetch(*, needs_uv: bool) -> Path | None:
+    """The folder with what this interpreter lacks, if it lacks anything. Exits if that cannot be had."""
     from isthmus_bridge.packages import cache, plans
 
+    if not (requirements := _lacking(needs_uv)):
+        return None
     # Machines may share a home folder.
     content = repr([requirements, sys.version_info[:2], platform.machine(), platform.libc_ver()])
     try:
@@ -96,16 +103,29 @@ def _fetched(requirements: list[str], bridge: Path) -> Path:
     return folder
 
 
+def _folders(bridge: Path) -> list[Path]:
+    spec = importlib.util.spec_from_file_location("isthmus_bridge", bridge / "__init__.py")
+    assert spec is not None
+    sys.modules[spec.name] = importlib.util.module_from_spec(spec)
+    from isthmus_bridge.packages import bundle, plans
+
+    if bundle.FOLDER.exists():
+        try:
+            bundle.Bundle()
+        except plans.PackagesError as error:
+            sys.exit(str(error))
+        return [bridge.parent, bundle.FOLDER / "essentials"]
+    # Engines are driven by a module of this package, and the child processes of tasks may import it.
+    folders = [] if importlib.util.find_spec("isthmus") else [bridge.parent]
+    fetched = fetch(needs_uv="--uv" in sys.argv)
+    return [*folders, fetched] if fetched else folders
+
+
 def _main() -> None:
-    if sys.version_info[:2] < (3, 10):  # noqa: UP036 - nobody has checked this Python yet
-        sys.exit(f"it is Python {platform.python_version()}, and Isthmus needs 3.10 or later")
+    check_version()
     here = Path(__file__).resolve().parent
     sys.path[:] = [path for path in sys.path if Path(path).resolve() != here]
-    # Engines are driven by a module of this package, and the child processes of tasks may import it.
-    folders = [] if importlib.util.find_spec("isthmus") else [here.parents[1]]
-    if requirements := _lacking("--uv" in sys.argv):
-        folders.append(_fetched(requirements, here.parent))
-    for folder in folders:
+    for folder in _folders(here.parent):
         if ":" in str(folder):
             sys.exit(f"{folder} has a colon, so it cannot be on PYTHONPATH: move it")
         print(f"isthmus folder {folder}")
