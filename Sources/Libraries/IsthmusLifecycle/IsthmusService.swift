@@ -71,7 +71,7 @@ public final class IsthmusService: Service {
     }
 
     /// A value that is made on first use, and again after each restart of the cluster. It is for what ends
-    /// with a session: actors, pools and the results of `put`.
+    /// with a session: actors, pools and the results of `put`. As a service, it does not wait for its use.
     public func perSession<Value: Sendable>(
         _ make: @escaping @Sendable (Client) async throws -> Value
     ) -> SessionValue<Value> {

@@ -1,10 +1,15 @@
 internal import Isthmus
+internal import Logging
+public import ServiceLifecycle
 internal import Synchronization
 
 /// A value that is made once in each session of an `IsthmusService`, and shared by all requests.
 ///
 ///     let models = python.perSession { try await $0.actorPool(.python("shop:Model"), size: 2) }
 ///     let label = try await models.value.call("predict", row, as: String.self).value
+///
+/// It is made on first use. To make it in advance, list it in the server's services, after its
+/// `IsthmusService`.
 public final class SessionValue<Value: Sendable>: Sendable {
     private let service: IsthmusService
     private let make: @Sendable (Client) async throws -> Value
@@ -45,6 +50,38 @@ public final class SessionValue<Value: Sendable>: Sendable {
             return (promise, replaced)
         }
         return promise
+    }
+}
+
+extension SessionValue: Service {
+    /// How soon a restart of the cluster or a `reset` is noticed without a request. The restart takes longer.
+    private static var checkInterval: Duration { .milliseconds(100) }
+    /// So that a model which cannot be loaded does not keep a core busy, or fill the log.
+    private static var retryDelay: Duration { .seconds(5) }
+
+    /// Makes the value at once, and again after each restart of the cluster, until a graceful shutdown.
+    ///
+    /// - Throws: the error with which making the first value has failed, so that the server does not start.
+    ///   A later failure is logged, and the value is tried again.
+    public func run() async throws {
+        let wasMade = Mutex(false)
+        try await service.background { [self] client in
+            while true {
+                let session = client.sessionNumber
+                do {
+                    _ = try await promise(for: client).value
+                    wasMade.withLock { $0 = true }
+                } catch {
+                    // `background` begins again if the session has changed.
+                    guard wasMade.withLock({ $0 }), client.sessionNumber == session else { throw error }
+                    try Task.checkCancellation()
+                    service.logger.error(
+                        "a value of perSession cannot be made; trying again", metadata: ["why": "\(error)"])
+                    try await Task.sleep(for: Self.retryDelay)
+                }
+                try await Task.sleep(for: Self.checkInterval)
+            }
+        }.run()
     }
 }
 

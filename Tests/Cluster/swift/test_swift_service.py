@@ -165,3 +165,28 @@ def test_a_connected_service_outlives_its_scheduler(program, tmp_path, cluster):
         assert is_noted(server, "again")
         server.process.send_signal(signal.SIGTERM)
         assert server.status() == 0
+
+
+def test_a_value_that_is_a_service_is_made_without_a_request(program, tmp_path):
+    gate = tmp_path / "start"
+    gate.write_text("7")
+    variables = machine(tmp_path, sys.executable) | {"ORDER": "warm", "START": f"int(open('{gate}').read())"}
+    with Server(program, tmp_path, variables) as server:
+        assert server.line() == "made"
+        os.kill(server.cluster, signal.SIGKILL)
+        assert server.line() == "made"
+        gate.write_text("no number")
+        assert server.ask("reset") == "ok reset"
+        eventually(lambda: "cannot be made; trying again" in server.log, "a later failure is logged")
+        gate.write_text("8")
+        assert server.line() == "made"
+        assert server.ask("count") == "ok 8"
+        server.process.send_signal(signal.SIGTERM)
+        assert server.status() == 0
+
+
+def test_a_value_that_is_a_service_stops_the_start_if_it_cannot_be_made(program, tmp_path):
+    variables = machine(tmp_path, sys.executable) | {"ORDER": "warm", "START": "1 // 0"}
+    with Server(program, tmp_path, variables) as server:
+        assert "ZeroDivisionError" in server.line()
+        assert server.status() == 1

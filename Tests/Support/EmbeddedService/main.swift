@@ -31,7 +31,9 @@ let logger = Logger(label: "server")
 let python = IsthmusService(source, logger: logger)
 let counter = python.perSession { client in
     let start: Int = try await client.submit(.python("builtins:eval"), settings["START"] ?? "0").value
-    return try await client.actor(.python("itertools:count"), start)
+    let actor = try await client.actor(.python("itertools:count"), start)
+    if settings["ORDER"] == "warm" { say("made") }
+    return actor
 }
 let consumer = python.background { client in
     for try await message in client.queue("notes", of: String.self) {
@@ -91,6 +93,7 @@ DispatchQueue.global().async { @Sendable in
 let services: [any Service] =
     switch settings["ORDER"] {
     case "wrong": [consumer, python]
+    case "warm": [python, counter]
     case "missing": [consumer]
     default: [python, consumer, evaluator]
     }
