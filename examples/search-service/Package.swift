@@ -14,6 +14,7 @@ let package = Package(
                 .product(name: "IsthmusEmbedded", package: "isthmus"),
                 .product(name: "Hummingbird", package: "hummingbird"),
             ],
-            resources: [.copy("python")])
+            resources: [.copy("python")]),
+        .testTarget(name: "SearchServiceTests", dependencies: ["SearchService"]),
     ]
 )

@@ -32,12 +32,11 @@ DOCUMENTS = [
     "Interest rates rose again",
     "Boil the pasta for ten minutes",
 ]
-#: Every other query is new, so it needs the model and pushes an old one out of the cache.
 QUERIES = """
 local n = 0
 request = function()
     n = n + 1
-    return wrk.format("GET", "/search?q=dog+" .. (n % 2 == 0 and os.time() .. "+" .. n or n % 20))
+    return wrk.format("GET", "/search?q=dog+" .. n)
 end
 """
 
@@ -140,23 +139,22 @@ class Search:
 
 @pytest.fixture
 def search(tmp_path):
-    """A release build of the example, copied, on a machine without the checkout and the toolchain."""
+    """The bundle of the example, moved, on a machine without the checkout, the toolchain and a cache."""
     scratch = ROOT / ".build/search-service"
     flags = ["-c", "release", "--static-swift-stdlib", "-debug-info-format", "none"]
+    variables = users_machine(tmp_path)
     subprocess.run(
-        ["swift", "build", *flags, "--package-path", EXAMPLE, "--scratch-path", scratch], check=True
-    )
-    (tmp_path / "app").mkdir()
-    built = [scratch / "release/SearchService", *scratch.glob("release/*.resources")]
-    subprocess.run(["cp", "-r", *built, tmp_path / "app"], check=True)
+        ["swift", "run", *flags, "--package-path", EXAMPLE, "--scratch-path", scratch], check=True,
+        env=variables | {"ISTHMUS_MAKE_BUNDLE": str(tmp_path / "dist")},
+    )  # fmt: skip
+    (tmp_path / "dist").rename(tmp_path / "app")
+    shutil.rmtree(tmp_path / "packages")
 
     info = json.loads(subprocess.run(["swift", "-print-target-info"], capture_output=True, check=True).stdout)
     hide = 'mount -t tmpfs none "$1" && mount -t tmpfs none "$2" && exec app/SearchService'
     command = ["unshare", "-rm", "sh", "-c", hide, "sh", ROOT, info["paths"]["runtimeResourcePath"]]
     port = free_port()
-    with subprocess.Popen(
-        command, cwd=tmp_path, env=users_machine(tmp_path) | {"PORT": str(port)}
-    ) as process:
+    with subprocess.Popen(command, cwd=tmp_path, env=variables | {"PORT": str(port)}) as process:
         try:
             yield Search(process, port)
         finally:
@@ -165,12 +163,21 @@ def search(tmp_path):
 
 @pytest.mark.long
 @pytest.mark.timeout(3600)
+@pytest.mark.needs("torch")
+def test_the_example_passes_its_own_test(tmp_path):
+    folders = ["--package-path", EXAMPLE, "--scratch-path", ROOT / ".build/search-service"]
+    command = ["swift", "test", *folders, "-debug-info-format", "none"]
+    done = subprocess.run(command, env=users_machine(tmp_path), stdout=subprocess.PIPE, text=True, check=True)
+    assert "findsADocumentByItsMeaning() passed" in done.stdout
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
 @pytest.mark.needs("namespaces", "torch", "wrk")
 def test_the_example_serves_while_its_executors_are_killed(search, tmp_path):
-    eventually(search.listens, "it listens")
+    eventually(search.listens, "it listens", 1200)
     for text in DOCUMENTS:
         search.call("/documents", text.encode())
-    eventually(lambda: len(search.best("anything")) == 3, "the documents are indexed", 600)
     assert [search.best(query)[0] for query in ("young dog", "central bank", "cooking")] == DOCUMENTS
 
     (tmp_path / "queries.lua").write_text(QUERIES)

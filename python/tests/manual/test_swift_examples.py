@@ -57,6 +57,9 @@ def swift_file(block: Block, name: str) -> str:
     imports, code = IMPORT.findall(block.code) or USUAL_IMPORTS, IMPORT.sub("", block.code)
     if code.startswith(".product("):
         imports, code = ["PackageDescription"], f"let _: Target.Dependency = {code}"
+    if "Testing" in imports:
+        # A test cannot be a local function.
+        return f'#sourceLocation(file: "{block.page}", line: {block.line})\n{block.code}'
     context = "ServerContext" if "router." in code else "ClientContext"
     return "".join(f"import {module}\n" for module in imports) + (
         f"extension {context} {{ @MainActor static func {name}() async throws {{\n"
@@ -68,6 +71,7 @@ def compiler(folder: Path) -> list[str | Path]:
     """The frontend, because it can use the large generated files without checking their function bodies."""
     info = json.loads(subprocess.check_output(["swiftc", "-print-target-info"]))
     manifest_api = Path(info["paths"]["runtimeResourcePath"], "pm/ManifestAPI")
+    host = Path(info["paths"]["runtimeResourcePath"], "host")
     maps = [
         *(path for path in RELEASE.glob("*.build/module.modulemap") if "-tool" not in path.parent.name),
         *ROOT.glob("Sources/*/*/module.modulemap"),
@@ -77,6 +81,8 @@ def compiler(folder: Path) -> list[str | Path]:
         *("swiftc", "-frontend", "-swift-version", "6", "-parse-as-library", "-diagnostic-style", "llvm"),
         *("-I", RELEASE / "Modules", "-I", folder, "-module-cache-path", folder / "cache"),
         *("-I", manifest_api, "-package-description-version", "6.2"),
+        *("-plugin-path", host / "plugins"),
+        *("-in-process-plugin-server-path", host / "libSwiftInProcPluginServer.so"),
         # Otherwise an import in one example would make that module's extensions visible in all of them.
         *("-enable-upcoming-feature", "MemberImportVisibility"),
         *(word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")),

@@ -36,10 +36,10 @@ struct Embedding: Sendable {
         /// Calls an actor that exists.
         init(_ actor: RemoteActor) { self.actor = actor }
 
-        /// A vector of length 1. Texts with similar meanings get similar ones.
+        /// A vector of length 1 for each text. Texts with similar meanings get similar ones.
         @discardableResult
-        func embed(text: String, options: TaskOptions? = nil) async throws -> [Double] {
-            try await PythonBinding("embed", [.pass(text)]).value([Double].self, in: self.actor, options)
+        func embed(texts: [String], options: TaskOptions? = nil) async throws -> [[Double]] {
+            try await PythonBinding("embed", [.pass(texts)]).value([[Double]].self, in: self.actor, options)
         }
     }
 }

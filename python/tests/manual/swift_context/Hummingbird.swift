@@ -24,5 +24,6 @@ public struct Application: Sendable {
     }
 
     public init(router: Router, configuration: Configuration = .init(), services: [any Service]) {}
+    public mutating func beforeServerStarts(perform: @escaping @Sendable () async throws -> Void) {}
     public func runService() async throws {}
 }

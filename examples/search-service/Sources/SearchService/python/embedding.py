@@ -13,7 +13,6 @@ class Embedder:
         self._model = SentenceTransformer(model, device="cpu")
         logging.info("loaded %s", model)
 
-    def embed(self, text: str) -> list[float]:
-        """A vector of length 1. Texts with similar meanings get similar ones."""
-        vector = self._model.encode(text, normalize_embeddings=True, show_progress_bar=False)
-        return list(vector.tolist())
+    def embed(self, texts: list[str]) -> list[list[float]]:
+        """A vector of length 1 for each text. Texts with similar meanings get similar ones."""
+        return list(self._model.encode(texts, normalize_embeddings=True, show_progress_bar=False).tolist())
