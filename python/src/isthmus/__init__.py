@@ -45,6 +45,7 @@ from .errors import (
     MessageTooLarge,
     NotHeld,
     NotSerializable,
+    PoolFull,
     QueueFull,
     RemoteError,
     ResultNotLoadable,
@@ -74,6 +75,7 @@ if TYPE_CHECKING:
     from ._actors.handle import Actor, ActorMethod
     from ._actors.listing import ActorStatus
     from ._actors.pool import ActorPool
+    from ._actors.serving import UNORDERED, PoolStatus, Serving
     from ._cache.cache import Cache
     from ._code.stale import StaleCodeWarning
     from ._command import Command, CommandFailed, CommandResult, command
@@ -99,6 +101,7 @@ __all__ = [
     "ALL_COMPLETED",
     "FIRST_COMPLETED",
     "FIRST_EXCEPTION",
+    "UNORDERED",
     "Actor",
     "ActorEnded",
     "ActorExists",
@@ -139,6 +142,8 @@ __all__ = [
     "NotSerializable",
     "Outcome",
     "Output",
+    "PoolFull",
+    "PoolStatus",
     "Queue",
     "QueueFull",
     "QueueStatus",
@@ -150,6 +155,7 @@ __all__ = [
     "Schedule",
     "ScheduleStatus",
     "ServiceError",
+    "Serving",
     "SessionLost",
     "SessionRefused",
     "StaleCodeWarning",
@@ -227,6 +233,9 @@ _OF_PARTS = {
     "ActorMethod": "_actors.handle",
     "ActorPool": "_actors.pool",
     "ActorStatus": "_actors.listing",
+    "PoolStatus": "_actors.serving",
+    "Serving": "_actors.serving",
+    "UNORDERED": "_actors.serving",
     "Cache": "_cache.cache",
     "NodeInfo": "_services.nodes",
     "Command": "_command",

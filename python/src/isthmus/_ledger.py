@@ -369,9 +369,9 @@ class Ledger:
         """Whether the scheduler has all tasks up to this one, with their arguments. For any thread."""
         return self.uploads.complete(self.accepted) >= last
 
-    def give_up(self, entry: Entry[Any]) -> Callbacks:
+    def give_up(self, entry: Entry[Any], error: BaseException | None = None) -> Callbacks:
         """Cancel a task in the table. Returns the callbacks to call."""
-        callbacks = fail(entry, CancelledError())
+        callbacks = fail(entry, error or CancelledError())
         self.table.pop(entry.sequence, None)
         self.given_up.add(entry.sequence)
         self.credit.bytes_finished += entry._size

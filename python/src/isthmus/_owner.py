@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .errors import ClusterError
@@ -19,6 +20,9 @@ class Connected(Protocol):
 
     def session(self) -> Submitter:
         """The session of this process."""
+
+    def ship_edits(self) -> Callable[[], None]:
+        """Send the shipped files again if they were edited. Returns a function that undoes this."""
 
 
 class Owner(Protocol):
@@ -47,6 +51,11 @@ def session_of(owner: Owner) -> Submitter:
 def engine_of(owner: Owner) -> Engine:
     """The engine of that session."""
     return owner._connection.session().engine
+
+
+def ship_edits(owner: Owner) -> Callable[[], None]:
+    """See `Connected`."""
+    return owner._connection.ship_edits()
 
 
 def submit_own(view: Any, function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Future[Any]:

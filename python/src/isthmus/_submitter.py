@@ -44,7 +44,7 @@ from ._task import TaskFunction
 from ._ties.values import submit_tied
 from ._transport import memory, segments
 from .errors import LimitExceeded
-from .future import Future, failed, set_limits
+from .future import Future, failed, set_limits, sized
 from .options import SwiftFunction, TaskOptions
 
 if TYPE_CHECKING:
@@ -104,7 +104,8 @@ class Submitter:
             self._cached = makes_cached_calls[0](self)
         return self._cached
 
-    def _actor_calls(self) -> ActorCalls:
+    def actor_calls(self) -> ActorCalls:
+        """The object that submits small calls of actors."""
         from ._direct.calls import ActorCalls
 
         made = ActorCalls(self.engine, self._check)
@@ -163,7 +164,7 @@ class Submitter:
                 payload = wire.Payload(wire.PICKLE, data, buffers or ())
                 return self.add(number, options, wire.KIND_PYTHON, payload, dependencies or [])
             if options.callee:
-                calls = self._actors or self._actor_calls()
+                calls = self._actors or self.actor_calls()
                 return calls.submit(number, options, wire.KIND_PYTHON, wire.PICKLE, data, dependencies)
             size = count + _HEAD + 8 * links
             outbox, ledger = self._outbox, self._ledger
@@ -268,20 +269,22 @@ class Submitter:
         dependencies: list[int],
         late: bool = False,
         flags: int = 0,
+        queued: Future[Any] | None = None,
     ) -> Future[Any]:
         """Submit a task in its general form: with attachments, dependencies, or for a Swift executor.
 
-        `late` means that it belongs to a call that was made before the shutdown.
+        `late` means that it belongs to a call that was made before the shutdown. For `queued`, see
+        `ActorCalls.submit`.
         """
         if self._running is not None:
             _import_guard.check("submits tasks")
-        if hooks and not flags and kind != wire.KIND_COMMAND:
+        if hooks and not flags and kind != wire.KIND_COMMAND and queued is None:
             codec, plain, buffers = arguments
             arguments = wire.Payload(codec, with_context(codec, plain, options.given.name), buffers)
         count = len(arguments.data) + sum(map(len, arguments.buffers))
         if options.callee and count < limits.INLINE_BYTES_MAX and not (arguments.buffers or dependencies):
-            calls = self._actors or self._actor_calls()
-            return calls.submit(number, options, kind, arguments.codec, bytes(arguments.data), None)
+            calls = self._actors or self.actor_calls()
+            return calls.submit(number, options, kind, arguments.codec, bytes(arguments.data), None, queued)
         size = count + _HEAD + 8 * len(dependencies)
         if size > limits.PAYLOAD_BYTES_MAX:
             raise LimitExceeded(too_large(size), size)
@@ -315,7 +318,8 @@ class Submitter:
                 ledger.cells.note(ledger.sequence)
             with self._outbox_lock:
                 self._check(number, late)
-                future = Future(self.engine, size, ledger.kept.functions[number], kept)
+                function = ledger.kept.functions[number]
+                future = Future(self.engine, size, function, kept) if queued is None else sized(queued, size)
                 parent = self._parent()
                 while not future.sequence:
                     sequence = ledger.sequence + 1
@@ -348,7 +352,8 @@ class Submitter:
                     outbox.close_frame()
             self.engine.send_gathered(is_first)
         except BaseException as error:
-            self.engine.cancelling.submit_interrupted(future, error)
+            if queued is None:
+                self.engine.cancelling.submit_interrupted(future, error)
             raise
         return future
 

@@ -190,6 +190,13 @@ class TaskRefused(IsthmusError):
     """
 
 
+class PoolFull(TaskRefused):
+    """No actor of the pool is free, and `max_waiting` calls are waiting. The call was not made.
+
+    `submit` and `stream` raise it at once. A server can answer with the status 503.
+    """
+
+
 class TaskLost(BrokenProcessPool, IsthmusError):
     """The task may have run, but its outcome is unknown, and it is not run again."""
 

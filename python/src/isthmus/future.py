@@ -277,10 +277,13 @@ class Future(Entry[T], pickling.Dependency):
         outcome = self.outcome
         if outcome is not None:
             facts |= {"ended with": outcome.status, "ran": f"{outcome.ran:.3g} s"}
-        return html_table(f"Future {self.task_id}", facts)
+        return html_table(f"Future {self._shown_id()}", facts)
 
     def __repr__(self) -> str:
-        return f"<Future {self.task_id} {self._words()}>"
+        return f"<Future {self._shown_id()} {self._words()}>"
+
+    def _shown_id(self) -> str:
+        return self.task_id
 
     def _words(self) -> str:
         return {FINISHED: "finished", RUNNING: "running", PENDING: "pending"}.get(self._state, "cancelled")
@@ -309,6 +312,11 @@ class Future(Entry[T], pickling.Dependency):
 
     def sequence_in(self, client: Any) -> int:
         """The sequence number of the task, for use as a dependency of another task of `client`."""
+        if self._owner is not client and client.ledger.detached and not self._owner.ledger.detached:
+            raise TypeError(
+                f"{self!r} cannot be an argument of a detached actor or task, which would outlive the "
+                "client that holds this value: pass its result instead"
+            )
         if self._owner is not client:
             raise TypeError(f"{self!r} belongs to another client or a lost session: pass its result instead")
         if self._state == CANCELLED_AND_NOTIFIED and self._head is None:
@@ -324,6 +332,9 @@ class Future(Entry[T], pickling.Dependency):
     def has_failed(self) -> bool:
         """Whether the task is known to have ended without a value."""
         return has_failed(self)
+
+    def _comes_back(self, head: wire.OutcomeHead) -> bool:  # noqa: ARG002
+        return False
 
     def _not_settable(self) -> InvalidStateError:
         return InvalidStateError(
@@ -360,7 +371,7 @@ class Future(Entry[T], pickling.Dependency):
 
     def _wait(self, timeout: float | None) -> None:
         if not self._waited_for(self, timeout):
-            raise FutureTimeoutError(f"task {self.task_id} did not end within {timeout} seconds")
+            raise FutureTimeoutError(f"task {self._shown_id()} did not end within {timeout} seconds")
 
     def _load(self) -> int:
         """Convert the received data to a value or an exception, once."""
@@ -414,6 +425,17 @@ class Arrival:
     def done(self) -> bool:
         """Whether the value or an exception has arrived."""
         return not lacks_value(self.future)
+
+
+def comes_back(future: Future[Any], head: wire.OutcomeHead) -> bool:
+    """A task has ended without a value. Returns true if its future has gone back to its pool instead."""
+    return future._comes_back(head)
+
+
+def sized(future: Future[Any], size: int) -> Future[Any]:
+    """The future of a pool's call, which is about to get a task that uses this much credit."""
+    future._size = size
+    return future
 
 
 def is_passed_on(future: Future[Any]) -> bool:

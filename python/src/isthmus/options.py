@@ -77,6 +77,8 @@ class ActorRole(NamedTuple):
     concurrency: int = 1
     #: Whether the call is a stream, which never goes straight to the executor.
     is_stream: bool = False
+    #: Whether the actor lets calls pass those that wait for their arguments.
+    is_unordered: bool = False
 
     def fields(self) -> dict[str, FieldValue]:
         """The fields for the protocol."""
@@ -87,6 +89,8 @@ class ActorRole(NamedTuple):
             "actor_about": self.about,
             "restarts": self.restarts,
             "concurrency": self.concurrency,
+            # An older scheduler refuses it by name.
+            **({"actor_unordered": True} if self.is_unordered else {}),
         }
 
 

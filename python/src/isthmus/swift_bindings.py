@@ -11,12 +11,15 @@ import itertools
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeAlias, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeAlias, TypedDict, TypeVar
 
 from isthmus_bridge import hints
 
 from ._actors.creation import Settings
 from ._actors.handle import Actor
+from ._actors.pool import ActorPool
+from ._actors.pool_handle import PoolHandle
+from ._actors.queueing.futures import BatchedFuture, QueuedFuture
 from ._base.durations import Duration
 from ._ledger import VALUE
 from ._methods.actors import recipe_of
@@ -61,6 +64,7 @@ class ActorSettings(TypedDict, total=False):
     detached: bool
     repeat_calls: bool
     get_if_exists: bool
+    ordered: bool
 
 
 class MapSettings(TypedDict, total=False):
@@ -130,6 +134,20 @@ class _TypedFuture(Future[Any]):
         return hints.build, (self._typed_as.hint, _Reduced(super().__reduce__()), self._typed_as.place)
 
 
+class _TypedQueuedFuture(_TypedFuture, QueuedFuture[Any]):
+    __slots__ = ()
+
+
+class _TypedBatchedFuture(_TypedFuture, BatchedFuture[Any]):
+    __slots__ = ()
+
+
+_TYPED: Final[dict[type, type[Future[Any]]]] = {
+    QueuedFuture: _TypedQueuedFuture,
+    BatchedFuture: _TypedBatchedFuture,
+}
+
+
 class _TypedStream(Stream[Any]):
     _typed_as: _Result
 
@@ -146,7 +164,7 @@ def _typed(made: T, kind: type[T], hint: object, name: str) -> T:
     """Change the class of a new future or stream. The client's tables have it, so a wrapper would not do."""
     if hint is not None:
         vars(made)["_typed_as"] = _Result(hint, name)
-        made.__class__ = kind
+        made.__class__ = _TYPED.get(type(made), kind)  # type: ignore[assignment]
     return made
 
 
@@ -205,10 +223,14 @@ class FunctionsBase:
 
 
 class ActorBase:
-    """The base of a generated actor class. Like its `handle`, an instance can be an argument of tasks."""
+    """The base of a generated actor class. Like its `handle`, an instance can be an argument of tasks.
 
-    def __init__(self, handle: Actor) -> None:
-        self.handle = handle
+    It can also be made of a pool, whose queue its calls then use, and which cannot be an argument. If a
+    method takes batches, the pool joins the lists of several callers, and each gets its part of the results.
+    """
+
+    def __init__(self, handle: Actor | ActorPool) -> None:
+        self.handle: Actor = PoolHandle.of(handle) if isinstance(handle, ActorPool) else handle
 
     def options(self, **options: Unpack[Options]) -> Self:
         """The same actor with options for its calls; see `Actor.options`."""

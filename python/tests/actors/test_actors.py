@@ -194,6 +194,7 @@ def test_a_checkpoint_that_is_too_large_fails_its_call(client):
 
 def test_a_pool(client):
     with client.actor_pool(Notes, size=2) as pool:
+        pool.ready(WAIT)
         results = pool.map("run", itertools.repeat(abs), itertools.count(0, -1))
         assert list(itertools.islice(results, 2_000)) == list(range(2_000))
         results.close()

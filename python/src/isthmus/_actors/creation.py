@@ -23,7 +23,7 @@ from ..errors import ActorExists, TaskRefused
 from ..future import Future
 from ..options import CONCURRENCY_MAX, ActorRole, SwiftFunction, TaskOptions
 from . import held_up, limits
-from .about import about_constructor
+from .about import About, about_constructor
 from .listing import find
 from .service import SERVICE
 from .target import OF_HOST, Target, check_call_options
@@ -43,6 +43,7 @@ class Settings:
     detached: bool = False
     repeat_calls: bool = False
     get_if_exists: bool = False
+    ordered: bool = True
 
     def __post_init__(self) -> None:
         if self.name is not None:
@@ -51,7 +52,7 @@ class Settings:
             check_integer("restarts", self.restarts, 0, limits.RESTARTS_UNLIMITED - 1)
         if self.concurrency is not None:
             check_integer("concurrency", self.concurrency, 1, CONCURRENCY_MAX)
-        for name in ("detached", "repeat_calls", "get_if_exists"):
+        for name in ("detached", "repeat_calls", "get_if_exists", "ordered"):
             if not isinstance(getattr(self, name), bool):
                 raise TypeError(f"{name} is True or False, not {getattr(self, name)!r}")
         if self.get_if_exists and self.name is None:
@@ -94,11 +95,30 @@ class Recipe:
         grace = limits.ENDING_GRACE_SECONDS if ends_slowly and options.grace is None else options.grace
         restarts = int(min(settings.restarts, limits.RESTARTS_UNLIMITED))
         role = ActorRole(None, settings.name or "", self._about.text, restarts, self.concurrency)
+        role = role._replace(is_unordered=not settings.ordered)
         self._of_host = {name: getattr(options, name) for name in (*OF_HOST, "priority")}
         self._of_host |= {"name": self._about.type, "grace": grace, "role": role}
         if options.kind:
             # It may lead to hosted workers, but to no backend.
             self._of_host["backend"] = "native"
+
+    @property
+    def about(self) -> About:
+        """What its actors are."""
+        return self._about
+
+    def takes_keyword(self, name: str) -> bool:
+        """Whether the constructor may take this keyword."""
+        if isinstance(self._constructor, SwiftFunction):
+            return True
+        try:
+            inspect.signature(self._constructor).bind_partial(**{name: None})
+        except TypeError:
+            return False
+        except ValueError:
+            # It has no signature.
+            return True
+        return True
 
     def check_keywords(self, keywords: list[str], args: tuple[Any, ...]) -> None:
         """Raise `TypeError` if one of these settings may have been meant for the constructor."""

@@ -15,7 +15,7 @@ from .._base.threaded import ThreadedCall, leave_block
 from .._owner import submit_own
 from ..future import Future
 from .about import read_about
-from .mapping import Spreader
+from .mapping import ActorFeeder
 from .service import request
 from .target import Target
 
@@ -58,8 +58,8 @@ class ActorMethod:
     ) -> Iterator[Any]:
         """Call the method for each element; see `ActorPool.map`."""
         found = request(self._target.client(), "find", self._target.id).result()
-        spreader = Spreader([self._target], found["concurrency"] if found else 1)
-        return spreader.map(self._method, iterables, timeout, buffersize)
+        feeder = ActorFeeder(self._target, self._method, found["concurrency"] if found else 1)
+        return feeder.map(iterables, timeout, buffersize)
 
     def map_async(
         self, *iterables: Iterable[Any], timeout: Duration | None = None, buffersize: int | None = None

@@ -27,3 +27,29 @@ HELD_UP_SECONDS: Final = 3.0
 HELD_UP_SECONDS_MAX: Final = 60.0
 #: The methods for which a handle keeps the options ready. A class with `__getattr__` has any number.
 METHOD_VIEWS_MAX: Final = 256
+#: Beyond this many unfinished calls for each member, short calls are sent ahead. The scheduler then passes
+#: many at once, which is faster than one direct call after another.
+POOL_BACKLOG_CALLS_MIN: Final = 64
+#: Longer calls are not sent ahead, because the gap between two of them is a small part of their time.
+POOL_SHORT_SECONDS: Final = 0.01
+#: With a distant cluster, calls of up to so many round trips are short too, for the same reason.
+POOL_SHORT_ROUND_TRIPS: Final = 20
+#: A call that has not started after this time and a round trip may be taken back. Its start is reported
+#: after 5 ms.
+POOL_START_SECONDS: Final = 0.02
+#: The first calls may have waited for other reasons, so a longer round trip is not believed.
+POOL_ROUND_TRIP_SECONDS_MAX: Final = 0.5
+#: For so long after a member has started a call promptly, it is expected to do that again.
+POOL_PROMPT_SECONDS: Final = 0.1
+#: How often a pool asks the scheduler about a member that may be restarting, or that has not started.
+POOL_FIND_SECONDS: Final = 0.25
+#: A pool stays registered with its client for so long after its last call. Registering wakes a thread.
+POOL_IDLE_SECONDS: Final = 0.1
+#: How many waiting calls are examined for one batch, in multiples of its size. Other methods may lie between.
+POOL_BATCH_SEARCH: Final = 8
+#: The calls of one batch. Its size is also limited by that of a payload.
+POOL_BATCH_SIZE_MAX: Final = 65_536
+#: A new member that other members keep from starting for so long never starts. One that is ending is faster.
+POOL_HELD_UP_SECONDS: Final = 1.0
+#: Only so many waiting calls keep their arguments in shared memory, because each needs a descriptor for that.
+POOL_SEGMENTS_MAX: Final = 16

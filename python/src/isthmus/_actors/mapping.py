@@ -1,4 +1,4 @@
-"""Spreads calls over equal actors: each goes to the one with the fewest unfinished calls."""
+"""Maps a method of an actor or a pool over iterables, a limited way ahead of the results."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any
 
 from .._base.durations import Duration
+from .._engine.engine import Engine
 from .._engine.waiting import Condition
 from .._owner import engine_of
 from .._services.handle import check_integer
@@ -18,46 +19,26 @@ from . import limits
 from .target import Target
 
 
-class Spreader:
-    """Knows the unfinished calls that it has given to each actor."""
+class Feeder:
+    """The calls of one `map`, for `width` actors that each run `concurrency` of them at once."""
 
-    def __init__(self, targets: Sequence[Target], concurrency: int) -> None:
-        self.targets = targets
-        self._concurrency = concurrency
-        self._open: list[deque[Future[Any]]] = [deque() for _ in targets]
-        self._turn = 0
+    def __init__(self, concurrency: int, width: int) -> None:
+        self._concurrency, self.width = concurrency, width
 
-    def submit(self, method: str, args: Sequence[Any], kwargs: dict[str, Any]) -> Future[Any]:
-        """Call the method of the least busy actor."""
-        return self._submit_to(self._least_busy(), method, args, kwargs)
+    def engine(self) -> Engine:
+        """That of the calls."""
+        raise NotImplementedError
 
-    def _submit_to(self, place: int, method: str, args: Sequence[Any], kwargs: dict[str, Any]) -> Future[Any]:
-        target, self._turn = self.targets[place], place + 1
-        future: Future[Any] = target.view(method).submit(target.function, method, *args, **kwargs)
-        self._open[place].append(future)
-        return future
+    def submit(self, args: Sequence[Any]) -> Future[Any]:
+        """Make the next call."""
+        raise NotImplementedError
 
-    def _least_busy(self) -> int:
-        """Among equally busy ones, they take turns. One that has ended gets a call only if all have."""
-        count = len(self._open)
-        best, fewest = 0, -1
-        for step in range(count):
-            place = (self._turn + step) % count
-            if self.targets[place].has_ended:
-                continue
-            busy = _unfinished(self._open[place])
-            if not busy:
-                return place
-            if fewest < 0 or busy < fewest:
-                best, fewest = place, busy
-        return best
+    def has_room(self, depth: int) -> bool:
+        """Whether another call is needed, if each actor is to have `depth` unfinished ones."""
+        raise NotImplementedError
 
     def map(
-        self,
-        method: str,
-        iterables: tuple[Iterable[Any], ...],
-        timeout: Duration | None,
-        buffersize: int | None,
+        self, iterables: tuple[Iterable[Any], ...], timeout: Duration | None, buffersize: int | None
     ) -> Iterator[Any]:
         """See `ActorPool.map`."""
         if not iterables:
@@ -66,21 +47,19 @@ class Spreader:
             check_integer("buffersize", buffersize, 1)
         seconds = checked_timeout(timeout)
         deadline = None if seconds is None else time.monotonic() + seconds
-        ahead = len(self.targets) * max(limits.POOL_AHEAD_CALLS_MAX, 2 * self._concurrency)
-        return self._results(method, zip(*iterables, strict=False), deadline, buffersize or ahead)
+        ahead = self.width * max(limits.POOL_AHEAD_CALLS_MAX, 2 * self._concurrency)
+        return self._results(zip(*iterables, strict=False), deadline, buffersize or ahead)
 
-    def _results(
-        self, method: str, rows: Iterator[tuple[Any, ...]], deadline: float | None, ahead: int
-    ) -> Iterator[Any]:
+    def _results(self, rows: Iterator[tuple[Any, ...]], deadline: float | None, ahead: int) -> Iterator[Any]:
         pending: deque[Future[Any]] = deque()
         least = depth = 2 * self._concurrency
         has_rows, failure = True, None
         try:
             while True:
                 began = time.monotonic()
-                while has_rows and len(pending) < ahead and self._has_room(depth):
+                while has_rows and len(pending) < ahead and self.has_room(depth):
                     try:
-                        pending.append(self._submit_to(self._least_busy(), method, next(rows), {}))
+                        pending.append(self.submit(next(rows)))
                     except Exception as error:
                         # It is raised after the earlier results.
                         has_rows, failure = False, None if isinstance(error, StopIteration) else error
@@ -101,14 +80,37 @@ class Spreader:
             for future in pending:
                 future.cancel()
 
-    def _has_room(self, depth: int) -> bool:
-        return _unfinished(self._open[self._least_busy()]) < depth
-
     def _wait(self, pending: deque[Future[Any]], depth: int, deadline: float | None) -> None:
         """Wait for the next result, or until an actor has fewer calls than `depth`."""
-        over = Condition(lambda: (bool(pending) and pending[0].done()) or self._has_room(depth))
-        if not engine_of(self.targets[0].client()).wait_for(over, _left(deadline)):
+        over = Condition(
+            lambda: (bool(pending) and pending[0].done()) or (depth > 0 and self.has_room(depth))
+        )
+        if not self.engine().wait_for(over, _left(deadline)):
             raise FutureTimeoutError("a result of map did not arrive in time")
+
+
+class ActorFeeder(Feeder):
+    """For one actor."""
+
+    def __init__(self, target: Target, method: str, concurrency: int) -> None:
+        super().__init__(concurrency, 1)
+        self._target, self._method = target, method
+        self._open: deque[Future[Any]] = deque()
+
+    def engine(self) -> Engine:
+        """See `Feeder`."""
+        return engine_of(self._target.client())
+
+    def submit(self, args: Sequence[Any]) -> Future[Any]:
+        """See `Feeder`."""
+        target, method = self._target, self._method
+        future: Future[Any] = target.view(method).submit(target.function, method, *args)
+        self._open.append(future)
+        return future
+
+    def has_room(self, depth: int) -> bool:
+        """See `Feeder`."""
+        return _unfinished(self._open) < depth
 
 
 def _unfinished(calls: deque[Future[Any]]) -> int:

@@ -2,42 +2,60 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import actors
-
 from .._base.durations import Duration
 from .._base.results import AsyncResults
-from .._base.threaded import ThreadedCall, leave_block
+from .._base.threaded import ThreadedCall, awaitable, leave_block
+from .._services.handle import check_integer
+from .._services.steps import checked_timeout
 from ..future import Future
+from . import limits
+from .changes import Membership, Plan
 from .handle import Actor
-from .mapping import Spreader
-from .target import Target
+from .pool_calls import PoolCalls
+from .queueing.core import READY
+from .serving import PoolStatus, Serving
 
 if TYPE_CHECKING:
     from typing_extensions import Self
+
+    from .._streams.stream import Stream
 
 
 class ActorPool:
     """A group of identical actors, from `Client.actor_pool`.
 
-    Each call goes to the actor with the fewest unfinished calls. Leaving the pool's `with` block closes the
-    actors, or kills them after an interrupt.
+    Calls wait in one queue in this process, and each goes to the next actor that is ready and free. Leaving
+    the pool's `with` block closes the actors, or kills them after an interrupt.
     """
 
-    def __init__(self, targets: Sequence[Target], concurrency: int) -> None:
-        self._spreader = Spreader(targets, concurrency)
-        #: The handles of its members.
-        self.actors: tuple[Actor, ...] = tuple(map(Actor, targets))
+    def __init__(self, client: Any, plan: Plan, size: int, serving: Serving | None) -> None:
+        self._client = client
+        self._membership = Membership(client, plan, size, serving)
+        self._calls = PoolCalls(self._membership, {})
+        self._calls_with_lists = PoolCalls(self._membership, {}, has_lists=True)
+
+    @property
+    def actors(self) -> tuple[Actor, ...]:
+        """The handles of its present members."""
+        return tuple(Actor(member.target) for member in self._membership.members)
 
     def submit(self, method: str, /, *args: Any, **kwargs: Any) -> Future[Any]:
-        """Call the method with this name on one of the actors."""
-        self._check(method)
-        return self._spreader.submit(method, args, kwargs)
+        """Call the method with this name on one of the actors. Raises `PoolFull` if `max_waiting` calls wait.
+
+        The call becomes a task when an actor takes it. Passing its future to another task sends it at once,
+        and so does reading its `task_id`; in a pool with `serving`, that is empty until the call is sent.
+        If the method takes batches, passing its future to another task waits for its value.
+        """
+        return self._calls.submit(method, args, kwargs)
+
+    def stream(self, method: str, /, *args: Any, **kwargs: Any) -> Stream[Any]:
+        """Like `submit`, for a method that is a generator; see `Client.stream`."""
+        return self._calls.stream(method, args, kwargs)
 
     def map(
         self,
@@ -50,12 +68,11 @@ class ActorPool:
         """Call the named method for each element, and return the results in order.
 
         The iterables may be endless: only a limited number of calls, at most `buffersize`, run ahead of the
-        results that you have read. If a result is not available `timeout` seconds after the call of `map`,
-        the iterator raises `TimeoutError`. If the iteration ends early, calls that have not started are
-        cancelled.
+        results that you have read. So `max_waiting` refuses none of them. If a result is not available
+        `timeout` seconds after the call of `map`, the iterator raises `TimeoutError`. If the iteration ends
+        early, calls that have not started are cancelled.
         """
-        self._check(method)
-        return self._spreader.map(method, iterables, timeout, buffersize)
+        return self._calls.map(method, iterables, timeout, buffersize)
 
     def map_async(
         self,
@@ -68,24 +85,54 @@ class ActorPool:
         """Like `map`, for `async for`."""
         return AsyncResults(partial(self.map, method, *iterables, timeout=timeout, buffersize=buffersize))
 
-    def _check(self, method: object) -> None:
-        about = self._spreader.targets[0].about
-        if not isinstance(method, str):
-            raise TypeError(f"give the name of a method of {about.type}, as a string, not {method!r}")
-        if about.methods is not None and method not in about.methods and not method.startswith("_"):
-            raise actors.no_method(about.type, method, about.methods)
+    def ready(self, timeout: Duration | None = None) -> None:
+        """Wait until all actors have run their constructors.
+
+        Raises the exception of a constructor, `TimeoutError` after `timeout` seconds, and `TaskRefused` if an
+        actor cannot start because the others hold its resources.
+        """
+        self._membership.ready(checked_timeout(timeout))
+
+    def resize(self, size: int) -> None:
+        """Add or remove actors until there are `size`, not counting those that have ended.
+
+        New actors get calls once all are ready. If one fails to start, the pool stays as it was, and this
+        raises like `ready`. Actors that leave finish their calls first. This waits for that, but not for
+        their streams.
+        """
+        check_integer("size", size, 1, limits.POOL_SIZE_MAX)
+        self._membership.resize(size)
+
+    def replace(self, cls: Callable[..., Any], /, *args: Any, **kwargs: Any) -> None:
+        """Replace all actors with `cls(*args, **kwargs)`, without failing any call; see `resize`.
+
+        The new actors start beside the old ones, with the same settings, so the cluster needs room for both.
+        If `py_modules` or `working_dir` were edited, this calls `Client.restart_executors` first, and sends
+        the old files again if the new actors fail.
+        """
+        self._membership.replace(cls, args, kwargs)
+
+    def status(self) -> PoolStatus:
+        """Count the actors and the calls. This does not ask the cluster."""
+        self._membership.note_ended()
+        front, members = self._membership.front, self._membership.members
+        with front.lock:
+            running = sum(len(flight.calls) for member in front.members for flight in member.flights)
+            waiting = len(front.queue.waiting) + len(front.parked)
+        front.step()
+        return PoolStatus(len(members), sum(member.state == READY for member in members), waiting, running)
 
     def close(self) -> None:
-        """Wait for the calls that this client has made, and then end the actors."""
-        # One that fails to stop must not keep the others alive.
-        with ExitStack() as stack:
-            for actor in reversed(self.actors):
-                stack.callback(Actor.close, actor)
+        """Stop this client's streams, wait for its other calls, and then end the actors."""
+        self._membership.close()
 
     def kill(self) -> None:
         """End the actors now."""
-        for actor in self.actors:
-            Actor.kill(actor)
+        self._membership.kill()
+
+    ready_async = awaitable(ready, waits_for_tasks=True)
+    resize_async = awaitable(resize, waits_for_tasks=True)
+    replace_async = awaitable(replace, waits_for_tasks=True)
 
     async def close_async(self) -> None:
         """Like `close`, without blocking the event loop. It goes on if this is cancelled."""
@@ -110,12 +157,16 @@ class ActorPool:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         """Close the actors. After an interrupt they are killed instead."""
-        with ExitStack() as stack:
-            for actor in reversed(self.actors):
-                stack.callback(actor.__exit__, kind, error, trace)
+        if self._client.is_open:
+            (ActorPool.close if kind is None or issubclass(kind, Exception) else ActorPool.kill)(self)
 
     def __reduce__(self) -> Any:
         raise TypeError(f"{self!r} cannot be pickled: pass its `actors` instead")
 
     def __repr__(self) -> str:
-        return f"<ActorPool of {len(self.actors)} {self._spreader.targets[0].about.type}>"
+        return f"<ActorPool of {len(self._membership.members)} {self._membership.plan.recipe.about.type}>"
+
+
+def calls_of_bindings(pool: ActorPool) -> PoolCalls:
+    """The calls of a pool for generated bindings, whose methods have the parameters of the actor's."""
+    return pool._calls_with_lists

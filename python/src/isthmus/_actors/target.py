@@ -11,7 +11,7 @@ from .. import _current
 from .._ledger import label_of
 from .._owner import engine_of
 from .._streams.reader import Reader
-from ..errors import RemoteError
+from ..errors import ForkedClientError, RemoteError
 from ..future import Future
 from ..options import ActorRole, SwiftFunction, TaskOptions
 from . import limits
@@ -102,12 +102,18 @@ class Target:
             if isinstance(feed, Reader) and is_call(feed.task):
                 feed.stop(RuntimeError("the actor was closed before the stream had ended: read it before"))
         for future in filter(is_call, reversed(list(engine.table.values()))):
-            engine.wait_for(future, None)
+            # A pool's probe holds up nothing.
+            if engine.hosts.without([future.sequence]):
+                engine.wait_for(future, None)
 
     @property
     def has_ended(self) -> bool:
         """Whether the actor is known to be gone for good. Only its creator learns that."""
-        return self._host is not None and self._host.done()
+        host = self._host
+        if host is None or not host.done():
+            return False
+        # In a forked child, that future has failed although the actor lives.
+        return host.cancelled() or not isinstance(host.exception(), ForkedClientError)
 
     def close(self) -> None:
         """End the actor after this client's calls. Its creator learns once if `__stop__` has failed."""

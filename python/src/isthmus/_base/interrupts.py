@@ -58,6 +58,11 @@ class TasksByCell:
                 self._cell = cell
                 self._starts.append(last)
 
+    @property
+    def number(self) -> int:
+        """Identifies the cell that was noted last."""
+        return len(self._starts)
+
     def of(self, sequence: int) -> range:
         """The numbers of all tasks submitted by the same cell as this one.
 

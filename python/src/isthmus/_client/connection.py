@@ -107,13 +107,22 @@ class Connection:
         settings = self.settings._replace(name=name, is_detached=True, discards=discards)
         return Connection(settings, self.shipment.for_new_session(), None, self._folder)
 
-    def restart_executors(self) -> None:
+    def ship_edits(self) -> Callable[[], None]:
+        """Restart the executors if shipped files were edited. Returns a function that undoes this."""
+        self.session()
+        before, now = self.shipment.files, self.shipment.read_again()
+        if now == before:
+            return lambda: None
+        self.restart_executors(now)
+        return partial(self.restart_executors, before)
+
+    def restart_executors(self, files: Any = None) -> None:
         """See `Client.restart_executors`."""
         submitter = self.session()
         engine = submitter.engine
         if engine.ledger.refusal is not None:
             raise submitter.refusal()
-        self.shipment.restart(engine)
+        self.shipment.restart(engine, files)
         self.stale.restarted()
         engine.push()
 

@@ -118,10 +118,14 @@ class Shipment:
                 self._enqueued = code, blake2b(code).digest()
             return self._enqueued
 
-    def restart(self, engine: Engine) -> None:
-        """Read the files again, and ask for new executors. If this raises, everything stays as it was."""
+    def read_again(self) -> Mapping[str, File]:
+        """The files as they are now."""
+        return files.read(self.sources) if self.sources else self.files
+
+    def restart(self, engine: Engine, given: Mapping[str, File] | None = None) -> None:
+        """Ask for new executors with the given files or the present ones. If this raises, nothing changes."""
         with self._lock:
-            now = files.read(self.sources) if self.sources else self.files
+            now = self.read_again() if given is None else given
             changed = {name: file for name, file in now.items() if self.files.get(name) != file}
             sent = self._sent_bytes + _size(changed)
             if self._restarts >= RESTARTS_MAX or sent > SENT_BYTES_MAX:

@@ -69,7 +69,7 @@ class Answers:
 
     def wait(self, awaited: Any, timeout: float | None) -> bool:
         """See `DirectAnswers`."""
-        if type(awaited) is not Future:
+        if not isinstance(awaited, Future) or not awaited.sequence:
             for other in self._unanswered.copy().values():
                 other.watch()
             return False
@@ -106,6 +106,18 @@ class Answers:
                 line.has_reader = False
             if is_urgent:
                 self._engine.push()
+
+    def take_from(self, line: Line) -> None:
+        """An event loop has found input on this line."""
+        call = line.call
+        if call is None or line.has_reader:
+            return
+        with self._ledger.link_lock, self._outbox.lock:
+            is_urgent = line.call is call and self._take(line, call)
+        if is_urgent:
+            self._engine.push()
+        if line.watched == call.sequence:
+            self._engine.lead.drained(1)
 
     def watch_needed(self) -> None:
         """See `DirectAnswers`."""

@@ -14,7 +14,7 @@ from .._ledger import set_label
 from .._link.option_sets import OptionSet
 from .._protocol import wire
 from .._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
-from ..future import Future
+from ..future import Future, sized
 from . import limits, records
 from .answers import EPOLL, Answers
 from .line import Callee, Line, Shape
@@ -31,7 +31,7 @@ class ActorCalls:
 
     __slots__ = ("_callees", "_check", "_engine", "_ledger", "_outbox", "answers")
 
-    def __init__(self, engine: Engine, check: Callable[[int], None]) -> None:
+    def __init__(self, engine: Engine, check: Callable[[int, bool], None]) -> None:
         self._engine, self._ledger, self._outbox, self._check = engine, engine.ledger, engine.outbox, check
         self.answers = Answers(engine)
         self._callees = self.answers.callees
@@ -44,9 +44,14 @@ class ActorCalls:
             callee.last = -1
 
     def submit(  # noqa: PLR0912, PLR0915 - what runs for each call, in one piece
-        self, number: int, options: OptionSet, kind: int, codec: int, data: bytes, links: Sequence[int] | None
-    ) -> Future[Any]:
-        """Submit a call with inline arguments. Only a pickle may have `links` to other tasks."""
+        self, number: int, options: OptionSet, kind: int, codec: int, data: bytes,
+        links: Sequence[int] | None, queued: Future[Any] | None = None,
+    ) -> Future[Any]:  # fmt: skip
+        """Submit a call with inline arguments. Only a pickle may have `links` to other tasks.
+
+        `queued` is the future of a call that has waited in a pool, perhaps since before the shutdown. Its
+        caller has it already, so an interrupt does not cancel it. The pool sends the outbox.
+        """
         engine, ledger, outbox = self._engine, self._ledger, self._outbox
         count, credit, table = len(data), ledger.credit, ledger.table
         size = count + _HEAD + 8 * len(links) if links else count + _HEAD
@@ -66,8 +71,8 @@ class ActorCalls:
                 engine.push()
             with outbox.lock:
                 if ledger.refusal is not None or number not in outbox.defined:
-                    self._check(number)
-                future = Future(engine, size)
+                    self._check(number, queued is not None)
+                future = Future(engine, size) if queued is None else sized(queued, size)
                 set_label(future, number, options.given)
                 parent = None if engine.blocked is None else engine.blocked.subtasks.parent()
                 while not future.sequence:
@@ -114,7 +119,7 @@ class ActorCalls:
                         outbox.size += length
                         outbox.tasks += 1
                         outbox.task_bytes += size
-                        sends = sends or is_first or outbox.size >= FRAME_BYTES
+                        sends = sends or (is_first and queued is None) or outbox.size >= FRAME_BYTES
                     elif line is not None and not outbox.records and ledger.sequence < sequence:
                         future.sequence = ledger.sequence = callee.last = self.answers.last_call = sequence
                         table[sequence], callee.shape = future, shape
@@ -143,7 +148,8 @@ class ActorCalls:
                 # It may not have been sent, so the next report must not wait for an answer.
                 line.sent_at = -math.inf
                 self.answers.report_at(0.0)
-            engine.cancelling.submit_interrupted(future, error)
+            if queued is None:
+                engine.cancelling.submit_interrupted(future, error)
             raise
         return future
 

@@ -138,6 +138,15 @@ class Line:
             # Another thread has closed the line, after it has taken the answer.
             _raise_unless_of_system(error)
 
+    def report_to(self, epoll: Any, events: int) -> bool:
+        """Let another `epoll` report these events too. Returns false if the line is closed."""
+        try:
+            epoll.register(self._socket, events)
+        except (OSError, ValueError) as error:
+            _raise_unless_of_system(error)
+            return False
+        return True
+
     def close(self) -> None:
         """Close the descriptor. In a forked child, this leaves the connection of the parent as it is."""
         if self.callee.line is self:

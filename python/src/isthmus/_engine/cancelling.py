@@ -36,7 +36,7 @@ class Cancelling:
         later: Callable[[Callable[[], object]], None],
     ) -> None:
         self._link, self._ledger, self._table, self._hosts = link, link.ledger, link.ledger.table, hosts
-        self._push, self._wake, self._later = push, wake, later
+        self._lead, self._push, self._wake, self._later = lead, push, wake, later
         self._unbegun = UnbegunTasks(link, lead, push)
         self._wakes_at = 0.0
         #: The tasks that a script was waiting for when it was interrupted.
@@ -52,7 +52,8 @@ class Cancelling:
             self._interrupted |= waited
             return
         cells = {cell for cell in map(self._ledger.cells.of, waited) if len(cell) > 1}
-        unfinished = self._hosts.without(list(self._table))
+        of_pools = {one for pool in self._lead.tended.copy() for one in pool.interrupted(waited)}
+        unfinished = self._hosts.without([one for one in list(self._table) if one not in of_pools])
         self.cancel_own([one for one in unfinished if one in waited or any(one in cell for cell in cells)])
 
     def stop_interrupted(self) -> None:

@@ -324,6 +324,7 @@ class Engine:
                 link.release()
                 wait = link.turn()
                 lead.drained(link.messages - before)
+            wait = min(wait, lead.tend())
             if wait > 0 and not self._callbacks and not lead.is_taken:
                 poller = lead.fitting_poller(poller, self._waker)
                 lead.sleep(poller[2], self._waker, min(wait, look))

@@ -26,11 +26,11 @@ class Hosts:
         self.last = 0
         self._give_up_at: float | None = None
 
-    def add(self, sequence: int) -> None:
-        """A task is an actor."""
+    def add(self, sequence: int, *, is_actor: bool = True) -> None:
+        """A task is an actor, or else a probe that may wait for one as long as that exists."""
         with self._link.outbox.lock:
             self._sequences = frozenset({sequence, *(one for one in self._sequences if one in self._table)})
-            self.count, self.last = len(self._sequences), max(self.last, sequence)
+            self.count, self.last = len(self._sequences), max(self.last, sequence if is_actor else 0)
 
     def without(self, sequences: Iterable[int]) -> list[int]:
         """The tasks among these that are not actors."""

@@ -22,6 +22,7 @@ import select
 import threading
 import time
 from collections.abc import Callable
+from typing import Protocol
 
 from .._base import limits
 from .._base.threaded import Stop, stop_of_thread
@@ -36,6 +37,22 @@ _monotonic = time.monotonic
 
 #: The channel's descriptor, whether data was waiting to be written, the poller, and `direct_input`.
 Poller = tuple[int, bool, select.poll, int]
+
+
+class Tended(Protocol):
+    """A pool with unfinished calls. They become tasks as others end, whoever drives the link."""
+
+    def tend(self) -> float:
+        """Called after each turn of the link, without its lock. Returns the longest time until the next."""
+
+    def flush(self) -> None:
+        """Give all waiting calls to actors."""
+
+    def is_flushed(self) -> bool:
+        """Whether these calls have become tasks."""
+
+    def interrupted(self, waited: set[int]) -> set[int]:
+        """Cancel its calls of an interrupted cell. Returns its tasks, which other cells may have sent."""
 
 
 class Lead:
@@ -65,6 +82,7 @@ class Lead:
         self.direct_input = -1
         #: The client's background thread. While it waits, nobody runs callbacks.
         self.thread: threading.Thread | None = None
+        self.tended: set[Tended] = set()
         self._poller: Poller | None = None
         # The number of stack frames of the leader that drive the link: more than one if a signal handler
         # waits.
@@ -141,6 +159,8 @@ class Lead:
                 if wait <= 0:
                     with lock:
                         wait = link.turn()
+                if self.tended:
+                    wait = min(wait, self.tend())
                 if awaited.done():
                     return True
                 if deadline is not None:
@@ -162,6 +182,10 @@ class Lead:
             if self._depth:
                 # This frame may have consumed the data for which the interrupted frame is sleeping.
                 self.waker.wake()
+
+    def tend(self) -> float:
+        """Let the pools go on. Returns the longest time to sleep afterwards, in seconds."""
+        return min([pool.tend() for pool in self.tended.copy()], default=math.inf)
 
     def _fresh_poller(self) -> select.poll:
         """The leader's poller. One poller is reused as long as it fits the state of the channel."""
@@ -229,6 +253,7 @@ class Lead:
 
     def end(self) -> None:
         """The client has ended: release all waiting threads."""
+        self.tend()
         self.closed.set()
         self.waker.wake()
         # Close the descriptor even if the client object is kept, and break reference cycles.

@@ -26,6 +26,7 @@ from .._ledger import (
 )
 from .._outcomes import RawOutcome
 from .._protocol import wire
+from ..future import comes_back
 from .fallbacks import Fallbacks
 from .lost_values import allow_tries
 from .output import Forwarder
@@ -196,6 +197,8 @@ class Receiver:
                 if head.reason == _REASON_VALUE_LOST:
                     allow_tries(future, self._unfetched.add)
                 found.ended.append((future, raw, raw, RAW, None))
+            return
+        if head.status and comes_back(future, head):
             return
         if head.choice in ledger.noted_choices:
             self._fallbacks.note(future, head)

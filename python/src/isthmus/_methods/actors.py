@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, cast
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from .._base.threaded import request
 from .._owner import AnyView, client_and_options
@@ -13,6 +15,17 @@ if TYPE_CHECKING:
     from .._actors.handle import Actor
     from .._actors.listing import ActorStatus
     from .._actors.pool import ActorPool
+    from .._actors.serving import Serving
+
+
+class _NotGiven:
+    """The default of a keyword that may be meant for a constructor, with any value."""
+
+    def __repr__(self) -> str:
+        return "<not given>"
+
+
+_NOT_GIVEN: Final = _NotGiven()
 
 
 def actor(
@@ -26,6 +39,7 @@ def actor(
     detached: bool = False,
     repeat_calls: bool = False,
     get_if_exists: bool = False,
+    ordered: Any = _NOT_GIVEN,
     **kwargs: Any,
 ) -> Actor:
     """Create the actor `cls(*args, **kwargs)` in its own executor, and return its handle without waiting.
@@ -51,14 +65,24 @@ def actor(
             the option `idempotent` for calls from any client.
         get_if_exists: if an actor has this name, return it, whatever its arguments and settings. A warning
             tells you if it has another class.
+        ordered: with False, a call that waits for futures among its arguments does not hold up later calls.
+            If the constructor may take this keyword, it gets the value: if it has such a parameter or
+            `**kwargs`, or is written in Swift. Say `ordered=isthmus.UNORDERED` in that case.
         kwargs: the keyword arguments of the constructor.
     """
     from .._actors.creation import Settings
     from .._actors.handle import Actor
+    from .._actors.serving import UNORDERED
 
     settings = Settings(name, restarts, concurrency, detached, repeat_calls, get_if_exists)
     recipe = recipe_of(self, cls, settings)
     recipe.check_keywords(settings.given(), args)
+    if ordered is not _NOT_GIVEN:
+        # Constructors got this keyword before it was a setting.
+        if ordered is not UNORDERED and recipe.takes_keyword("ordered"):
+            kwargs["ordered"] = ordered
+        else:
+            recipe = recipe_of(self, cls, replace(settings, ordered=ordered is not UNORDERED and ordered))
     return Actor(recipe.make(args, kwargs))
 
 
@@ -71,19 +95,29 @@ def actor_pool(
     restarts: float = 0,
     concurrency: int | None = None,
     repeat_calls: bool = False,
+    serving: Serving | Any = _NOT_GIVEN,
     **kwargs: Any,
 ) -> ActorPool:
-    """Create `size` identical actors that share the calls; see `actor`. `resources` apply to each actor."""
+    """Create `size` identical actors that share the calls; see `actor`. `resources` apply to each actor.
+
+    `serving=isthmus.Serving(...)` batches the calls and bounds their queue. Any other value of this keyword
+    is for the constructor. The pool keeps the constructor's arguments, for `ActorPool.resize`.
+    """
+    from .._actors.changes import Plan
     from .._actors.creation import Settings
     from .._actors.limits import POOL_SIZE_MAX
     from .._actors.pool import ActorPool
+    from .._actors.serving import Serving
     from .._services.handle import check_integer
 
     check_integer("size", size, 1, POOL_SIZE_MAX)
     settings = Settings(restarts=restarts, concurrency=concurrency, repeat_calls=repeat_calls)
     recipe = recipe_of(self, cls, settings)
     recipe.check_keywords(["size", *settings.given()], args)
-    return ActorPool([recipe.make(args, kwargs) for _ in range(size)], recipe.concurrency)
+    if serving is not _NOT_GIVEN and not isinstance(serving, Serving):
+        kwargs["serving"] = serving
+    plan = Plan(partial(recipe_of, self, settings=settings), recipe, args, kwargs)
+    return ActorPool(self.client, plan, size, serving if isinstance(serving, Serving) else None)
 
 
 def get_actor(self: AnyView, name: str) -> Actor:

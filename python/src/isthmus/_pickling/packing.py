@@ -164,9 +164,16 @@ def pack_futures(
 
 
 def neutral_arguments(
-    client: PickleOwner, args: tuple[Any, ...], kwargs: dict[str, Any], join: Any = b"".join
+    client: PickleOwner,
+    args: tuple[Any, ...],
+    kwargs: dict[str, Any],
+    join: Any = b"".join,
+    *,
+    aligns: bool = True,
 ) -> Packed:
     """Encode arguments so that Swift can read them. `join` makes one buffer of the pieces of large ones.
+
+    It `aligns` large arrays, which makes sense only if their place in the payload is final.
 
     Raises `NeutralError`, which names the type and its place.
     """
@@ -180,6 +187,8 @@ def neutral_arguments(
         return found.setdefault(value.sequence_in(client), len(found))
 
     value: Any = {"args": list(args), "kwargs": kwargs} if kwargs else list(args)
+    if not aligns:
+        return Packed(neutral.pack(value, dependency=dependency), [], list(found))
     pieces = neutral.pack_pieces(value, dependency=dependency)
     return Packed(join(pieces) if len(pieces) > 1 else bytes(pieces[0]), [], list(found))
 

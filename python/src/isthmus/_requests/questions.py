@@ -5,6 +5,7 @@ They need no slot, so a task that waits for one does not lend its own.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import TYPE_CHECKING, Any
@@ -52,10 +53,16 @@ def flush(submitter: Submitter, timeout: float | None) -> None:
     from .._engine.waiting import Condition
 
     engine, ledger = submitter.engine, submitter.engine.ledger
+    began, pools = time.monotonic(), engine.lead.tended.copy()
+    for pool in pools:
+        pool.flush()
+    if not engine.lead.wait_for(Condition(lambda: all(pool.is_flushed() for pool in pools)), timeout):
+        raise FutureTimeoutError(f"the scheduler has no room for the calls of pools after {timeout} seconds")
+    left = None if timeout is None else max(0.0, timeout - (time.monotonic() - began))
     last = ledger.sequence
     if not ledger.has_failed:
         engine.push()
-    if not engine.lead.wait_for(Condition(lambda: ledger.has_accepted(last) or ledger.has_failed), timeout):
+    if not engine.lead.wait_for(Condition(lambda: ledger.has_accepted(last) or ledger.has_failed), left):
         raise FutureTimeoutError(
             f"the scheduler has accepted {min(ledger.accepted, last)} of {last} tasks after {timeout} seconds"
         )

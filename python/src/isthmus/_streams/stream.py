@@ -198,9 +198,13 @@ class Stream(Generic[T_co]):
 
 
 def start(
-    view: AnyView, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+    view: AnyView,
+    function: Callable[..., Any],
+    args: tuple[Any, ...],
+    kwargs: dict[str, Any],
+    submit: Callable[..., Future[Any]] | None = None,
 ) -> Stream[Any]:
-    """Submit a task that calls `function` and sends what it yields."""
+    """Submit a task that calls `function` and sends what it yields. A pool has a `submit` of its own."""
     if not callable(function) and not find(function):
         raise TypeError(f"stream takes a generator function and its arguments, not {function!r}")
     calls = calls_of(view, SERVICE)
@@ -229,9 +233,9 @@ def start(
         # The call comes before the task, so that the producer finds its reader.
         calls.add(reader)
         if isinstance(function, SwiftFunction):
-            task = submitter.submit_swift(function, (*args, ticket), kwargs, number)
+            task = (submit or submitter.submit_swift)(function, (*args, ticket), kwargs, number)
         else:
-            task = submitter.submit(
+            task = (submit or submitter.submit)(
                 produce, (ticket, function, *args), kwargs, submitter.named(function, number)
             )
     except BaseException:

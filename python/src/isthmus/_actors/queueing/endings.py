@@ -1,0 +1,140 @@
+"""Decides what follows when the task of a flight or a probe has ended."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from ..._ledger import is_unfetched
+from .core import ENDED, PROBED, UNKNOWN, CallQueue, Flight
+from .futures import BatchedFuture
+from .members import Replica
+from .sending import Call, Sender, finish
+
+#: Failures that say nothing about the inputs of a batch.
+_NOT_OF_INPUTS: Final = ("dependencyFailed", "initializerFailed", "functionNotLoadable")
+
+
+class Endings:
+    """Each step can be repeated after an interrupt. The caller holds the lock of the pool."""
+
+    def __init__(self, queue: CallQueue[Call], sender: Sender, *, splits: bool) -> None:
+        self._queue, self._sender, self._splits = queue, sender, splits
+        self._engine = sender.engine
+        #: Batches whose large values are on their way.
+        self.fetching: list[Flight[Any]] = []
+
+    def take(self, flights: Sequence[Flight[Call]], now: float) -> bool:
+        """These flights of one member have no unfinished task. Returns whether calls wait again."""
+        queue, returned = self._queue, []
+        for flight in flights:
+            task = flight.task
+            if flight.returned:
+                returned.append(flight)
+            elif task is None or not (task.sequence or task.done()):
+                self._sender.send(flight, None)
+            elif task.done():
+                ran = task.run_seconds()
+                if task is not flight.calls[0]:
+                    self._batch_ended(flight, now)
+                else:
+                    finish(task)
+                if ran is not None:
+                    queue.ended(flight, now, ran)
+                else:
+                    self._failed(flight, now)
+        for flight in reversed(returned):
+            self._returned(flight)
+        return bool(returned)
+
+    def _failed(self, flight: Flight[Call], now: float) -> None:
+        outcome = flight.task.outcome
+        if outcome is not None and outcome.status == "exception" and outcome.reason != "dependencyFailed":
+            self._queue.ended(flight, now, outcome.ran)
+            return
+        # Without an outcome, it was given up here, and may still be running.
+        is_harmless = outcome is not None and (
+            outcome.status == "refused"
+            or (outcome.reason == "dependencyFailed" and " was not run: the actor " not in outcome.detail)
+            or (outcome.reason == "clientRequest" and not outcome.ran)
+        )
+        self._queue.drop(flight, is_suspect=bool(flight.task.sequence) and not is_harmless)
+
+    def _returned(self, flight: Flight[Any]) -> None:
+        calls = self._still_wanted(flight)
+        status, reason = flight.returned or ("", "")
+        for call in calls:
+            call.may_have_run |= status == "lost" and reason == "clientRequest"
+        if reason == "dependencyFailed":
+            flight.member.state = ENDED
+        self._queue.put_back(calls)
+        self._queue.drop(flight, is_suspect=True)
+        flight.task.flight = None
+
+    def _still_wanted(self, flight: Flight[Any]) -> list[Any]:
+        """The calls that have not ended, parted from their task."""
+        calls = [call for call in flight.calls if not call.done() and call.flight in (flight, None)]
+        for call in calls:
+            if isinstance(call, BatchedFuture):
+                call.sequence, call.batch = 0, None
+        return calls
+
+    def _batch_ended(self, flight: Flight[Any], now: float) -> None:
+        task = flight.task
+        task.flight = None
+        if is_unfetched(task):
+            self._engine.fetch(task)
+            self.fetching.append(flight)
+            return
+        outcome = task.outcome if task.has_failed() and len(flight.calls) > 1 else None
+        if outcome is None or outcome.reason in _NOT_OF_INPUTS:
+            self._deliver(flight)
+        elif self._splits and (outcome.status == "exception" or outcome.reason == "limitExceeded"):
+            self._queue.split(self._again(flight))
+        elif outcome.status == "lost" and outcome.reason != "clientRequest" and task.kind.options.idempotent:
+            # Any of them may be the cause, so they must not reach another member.
+            for call in self._again(flight):
+                alone = self._queue.assign(flight.member, (call,), now, True)
+                alone.has_begun = True
+                self._sender.send(alone, None)
+        else:
+            self._deliver(flight)
+
+    def _again(self, flight: Flight[Any]) -> list[Any]:
+        calls = self._still_wanted(flight)
+        for call in calls:
+            call.may_have_run = True
+        return calls
+
+    def _deliver(self, flight: Flight[Any]) -> None:
+        task, call_back = flight.task, self._engine.ledger.call_back
+        for call in flight.calls:
+            if not call.done():
+                call.sequence = task.sequence
+                if callbacks := task.share_with(call):
+                    call_back(call, callbacks)
+            finish(call)
+        self._sender.has_settled = True
+
+    def take_fetched(self) -> None:
+        """End the calls of the batches whose values have arrived."""
+        for flight in self.fetching.copy():
+            if not is_unfetched(flight.task):
+                self._deliver(flight)
+                self.fetching.remove(flight)
+
+    def take_probe(self, member: Replica, now: float) -> None:
+        """Look at the probe of a member that has one."""
+        probe = member.probe
+        if member.state != PROBED or probe is None or not probe.done():
+            return
+        outcome = probe.outcome
+        if outcome is not None and outcome.reason == "dependencyFailed":
+            member.state = ENDED
+        elif outcome is None or outcome.status in ("cancelled", "lost"):
+            member.state = UNKNOWN
+        else:
+            # An exception comes from a living actor too. Its calls have to learn of any other obstacle.
+            member.was_ready = True
+            self._queue.answered(member, member.probed_at, now)
+            member.probe = None

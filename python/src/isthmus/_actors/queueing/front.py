@@ -1,0 +1,397 @@
+"""The side of a pool's queue that callers use: submitting a call, and waiting for it."""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+from collections.abc import Sequence
+from concurrent.futures import CancelledError
+from contextvars import copy_context
+from functools import partial
+from typing import Any, Final
+
+from isthmus_bridge import neutral
+from isthmus_bridge.runtime import task_end
+from isthmus_bridge.runtime.client_features import hooks
+
+from ..._base import limits as client_limits
+from ..._base.interrupts import is_interactive, raise_if_from_handler
+from ..._base.threaded import stop_of_thread
+from ..._engine.subtasks import Attempt, current_attempt
+from ..._engine.waiting import Condition, running_loop
+from ..._ledger import outcome_lock
+from ..._link.option_sets import DEFAULTS
+from ..._pickling.diagnosis import not_serializable, wrapped
+from ..._pickling.packing import Packed
+from ..._requests.put import put
+from ..._streams.reader import Reader
+from ..._submitter import Submitter
+from ...errors import LimitExceeded, PoolFull
+from ...future import Future, set_limits
+from .. import limits
+from ..serving import Serving
+from . import arguments
+from .dispatcher import Dispatcher
+from .futures import BatchedFuture, QueuedFuture
+from .members import Form
+from .sending import Call
+from .waiters import Awaiter, LoopReader, Sleeper
+
+_monotonic = time.monotonic
+#: Contains "ps1" in interactive sessions; see `interrupts.is_interactive`.
+_system: Final = vars(sys)
+#: While calls pile up, every so many take a step, which may find the backlog large enough to send ahead.
+_CALLS_PER_STEP: Final = 32
+
+
+class Front(Dispatcher):
+    """A dispatcher with the methods for callers. See `futures.Pool`."""
+
+    def __init__(self, submitter: Submitter, serving: Serving | None) -> None:
+        super().__init__(submitter, serving or Serving())
+        self.is_serving = serving is not None
+        #: The size of the arguments of all calls so far.
+        self._bytes = 0
+        self._readers: dict[Any, LoopReader] = {}
+        #: The number of threads that wait for calls.
+        self._threads = 0
+        #: The tasks in this process that have made calls.
+        self._parents: set[Attempt] = set()
+        self._is_deferred = False
+
+    def submit(
+        self, form: Form, args: tuple[Any, ...], kwargs: dict[str, Any], is_bulk: bool = False
+    ) -> Future[Any]:
+        """Add a call that is a task of its own. `args` are those of the task."""
+        waiting = self.queue.waiting
+        self._check(is_bulk)
+        keep = self.submitter.keep if len(waiting) < limits.POOL_SEGMENTS_MAX else bytes
+        try:
+            packed = arguments.whole(self.engine, args, kwargs, form.function is None, keep)
+        except Exception as error:
+            raise_if_from_handler(error)
+            # The usual way knows the handles of other engines, and explains all other failures.
+            member: Any = self.queue.least_busy()
+            function = form.function or member.target.function
+            return self.submitter.submit(function, args, kwargs, member.options(form))
+        call: Call = QueuedFuture(self.engine, self, form, packed, _monotonic())
+        call.is_bulk = is_bulk
+        return self._add(call, packed.size if packed.buffers else len(packed.data), packed.dependencies)
+
+    def submit_rows(
+        self,
+        form: Form,
+        lists: Sequence[Sequence[Any]],
+        names: tuple[str, ...],
+        is_bulk: bool,
+        has_lists: bool,
+    ) -> Future[Any]:
+        """Add a part of a batch: a list for each parameter. The last parameters have these names."""
+        self._check(is_bulk)
+        is_swift, count = form.function is None, len(lists) - len(names)
+        try:
+            part: Any = arguments.columns(self.engine, lists, names, is_swift)
+            if part is None:
+                named = dict(zip(names, map(list, lists[count:]), strict=True))
+                part = arguments.whole(
+                    self.engine, (form.method, *map(list, lists[:count])), named, is_swift, bytes
+                )
+        except LimitExceeded:
+            raise
+        except neutral.NeutralError as error:
+            return self.submitter.failed(wrapped(error, f"{error} [in the arguments of {form.options.name}]"))
+        except Exception as error:
+            raise_if_from_handler(error)
+            values = tuple(column[0] if len(column) == 1 else column for column in lists)
+            named = dict(zip(names, values[count:], strict=True))
+            return self.submitter.failed(not_serializable(self.engine, error, form, values[:count], named))  # type: ignore[arg-type]
+        call: BatchedFuture[Any] = BatchedFuture(self.engine, self, form, part, _monotonic())
+        is_alone = type(part) is Packed
+        call.group = object() if is_alone else (form, count, names)
+        call.batch, call.rows, call.is_bulk = None, len(lists[0]), is_bulk
+        if has_lists:
+            call.has_lists = True
+        return self._add(call, part.size, part.dependencies if is_alone else ())
+
+    def _check(self, is_bulk: bool) -> None:
+        """Raise the reason why no call can be added, or wait until the client's limits allow one."""
+        ledger, waiting = self.ledger, self.queue.waiting
+        if ledger.refusal is None and (waiting or self.parked):
+            if len(waiting) >= self.queue.max_waiting and not is_bulk:
+                # Encoding the arguments would be most of the cost of a refusal.
+                self._refuse_if_full(None)
+            if not self._has_room():
+                self.engine.wait_for(Condition(lambda: ledger.refusal is not None or self._has_room()), None)
+        if ledger.refusal is not None:
+            raise self.submitter.refusal()
+
+    def _has_room(self) -> bool:
+        tasks, size = self.ledger.credit.most
+        waiting, parked = self.queue.waiting, self.parked
+        try:
+            first = next(iter(waiting or parked), None)
+        except RuntimeError:
+            # Another thread has changed it at this moment.
+            return True
+        return first is None or (len(waiting) + len(parked) < tasks and self._bytes - first.offset < size)
+
+    def _add(self, call: Call, size: int, dependencies: Sequence[int]) -> Future[Any]:
+        form, queue = call.kind, self.queue
+        call.offset = self._bytes
+        self._bytes += size
+        if form.limits or hooks or dependencies or self.engine.blocked or "ps1" in _system:
+            if 0 in dependencies:
+                return self.submitter.failed(CancelledError("a future among its arguments was cancelled"))
+            self._note_circumstances(call, dependencies)
+        try:
+            if call.inputs and self._park(call):
+                count = 1
+            else:
+                queue.waiting[call] = None
+                count = len(queue.waiting)
+            if form.deadline is not None and call.arrived + form.deadline < self.expires_at:
+                self.expires_at, count = call.arrived + form.deadline, 1
+            if self.ledger.detached:
+                self.fix(call)
+            elif (count == 1 and not self.is_ahead) or queue.batch_wait or not count % _CALLS_PER_STEP:
+                self._start(call)
+            if len(queue.waiting) > queue.max_waiting and not call.is_bulk:
+                self._refuse_if_full(call)
+        except PoolFull:
+            raise
+        except BaseException as error:
+            # The caller does not get the future.
+            self.cancel(call, True)
+            self.engine.cancelling.submit_interrupted(None, error)
+            raise
+        return call
+
+    def _note_circumstances(self, call: Call, dependencies: Sequence[int]) -> None:
+        """Keep what its task needs of this moment."""
+        ledger = self.ledger
+        set_limits(call, call.kind.limits)
+        if hooks:
+            from isthmus_bridge.hooks import envelope
+
+            call.envelope = envelope(call.kind.options.name)
+        if dependencies:
+            sources = (ledger.kept.inputs.get(sequence) for sequence in dependencies)
+            call.inputs = [future for source in sources if source and (future := source()) is not None]
+        if "ps1" in _system:
+            ledger.cells.note(ledger.sequence)
+            call.cell = ledger.cells.number
+        if self.engine.blocked is not None:
+            call.context = copy_context()
+            call.parent = attempt = current_attempt()
+            if attempt is not None and attempt not in self._parents:
+                self._parents.add(attempt)
+                task_end.add(attempt, partial(self._parent_ends, attempt))
+
+    def _start(self, call: Call) -> None:
+        """Let a free member take the call, or make sure that it learns of the next free one."""
+        if call.kind.batch_size and self.is_active and (loop := running_loop()) is not None:
+            # The coroutines that an earlier batch has woken are about to make their next calls.
+            if not self._is_deferred:
+                self._is_deferred = True
+                loop.call_soon(self._step_deferred)  # type: ignore[attr-defined]
+            return
+        self.step(call)
+        if call.flight is None and self.ledger.unanswered:
+            # This thread has gone on to another call, so it does not wait for the answers to its last ones.
+            thread = threading.get_ident()
+            for line in self.ledger.unanswered.copy().values():
+                flight = getattr(getattr(line, "call", None), "flight", None)
+                if flight is not None and flight.sender == thread and not flight.is_claimed:
+                    line.watch()
+
+    def _step_deferred(self) -> None:
+        self._is_deferred = False
+        self.step()
+
+    def _refuse_if_full(self, call: Call | None) -> None:
+        """Raise `PoolFull` if there is no room for another call, or for this one that was just added."""
+        queue = self.queue
+        if self._is_nested():
+            return
+        self.catch_up()
+        with self.lock:
+            if call is None:
+                is_full = 0 < queue.max_waiting <= len(queue.waiting)
+            elif is_full := len(queue.waiting) > queue.max_waiting and call in queue.waiting:
+                del queue.waiting[call]
+        if self._is_due:
+            self.step()
+        if is_full:
+            member: Any = queue.members[0]
+            raise PoolFull(
+                f"no actor of the pool of {member.target.about.type} is free, and max_waiting "
+                f"({queue.max_waiting}) calls are waiting. The call was not made: try again later"
+            )
+
+    def _park(self, call: Call) -> bool:
+        """Let the call wait outside the queue for its inputs. Returns false if all have ended."""
+        with outcome_lock:
+            inputs = [future for future in call.inputs if not future.done()]
+            if inputs:
+                self.parked[call] = None
+                _Inputs(self, call, inputs)
+        return bool(inputs)
+
+    def _parent_ends(self, attempt: Attempt, how: task_end.How) -> None:
+        """Like its other tasks, the calls of a task are cancelled with it, or must reach the scheduler."""
+        self._parents.discard(attempt)
+        with self.lock:
+            calls = [call for call in self.open_calls() if call.parent == attempt]
+        if how == "stopped":
+            for call in calls:
+                self.cancel(call, True)
+        elif calls:
+            self.force(calls)
+            for call in calls:
+                if not call.kind.batch_size:
+                    self.fix(call)
+            ledger, last = self.ledger, self.ledger.sequence
+            self.engine.wait_for(Condition(lambda: ledger.has_accepted(last) or ledger.has_failed), None)
+        self.step()
+
+    def drain(self) -> None:
+        """Stop the streams, because they end only if they are read, and wait for the calls made so far."""
+        with self.lock:
+            calls = list(self.open_calls())
+        self.step()
+        streams = {id(call) for call in calls if call.kind.is_stream}
+        for feed in list(self.engine.feeds):
+            if isinstance(feed, Reader) and id(feed.task) in streams:
+                feed.stop(RuntimeError("the pool was closed before the stream had ended: read it before"))
+        for call in reversed(calls):
+            self.engine.wait_for(call, None)
+
+    def put(self, value: object) -> Future[Any]:
+        """See `futures.Pool`."""
+        return put(self.submitter, value, DEFAULTS)
+
+    # Waiting.
+
+    def wait(self, call: Call, timeout: float | None) -> bool:
+        """See `futures.Pool`."""
+        engine = self.engine
+        self._threads += 1
+        try:
+            if call.flight is None or call.flight.task is not call or not call.sequence:
+                timeout = self._wait_briefly(call, timeout)
+            if (flight := call.flight) is not None:
+                flight.is_claimed = True
+                if flight.task is not call and (line := self.ledger.unanswered.get(call.sequence)):
+                    line.watch()
+            return engine.wait_for(call, timeout)
+        except KeyboardInterrupt:
+            self._wait_interrupted(call)
+            raise
+        finally:
+            self._threads -= 1
+            # Otherwise the next call or the link's driver takes this step.
+            if self.queue.waiting or call.waiter is not None or call.holds_much():
+                self.step()
+
+    def _wait_briefly(self, call: Call, timeout: float | None) -> float | None:
+        """Wait until the call has a task, or has ended with its batch. Returns the rest of the timeout.
+
+        This leaves the link to other threads, which are known to wait too.
+        """
+        if self.lock._is_owned():
+            raise RuntimeError(
+                "a signal handler cannot wait for a call here: it interrupted an operation of the pool. Set "
+                "a flag in the handler, and wait later"
+            )
+        if self._is_deferred:
+            self.step(call)
+        began = now = _monotonic()
+        end = began + min(
+            client_limits.FOLLOW_SECONDS, client_limits.FOLLOW_SECONDS if timeout is None else timeout
+        )
+        may_sleep = call.waiter is None and threading.current_thread() is not self.engine.lead.thread
+        while now < end and not call.done():
+            task = self._task_of(call)
+            if task is call:
+                break
+            if task is not None and (flight := task.flight) and not flight.has_reader:
+                flight.is_claimed = flight.has_reader = True
+                if not self.engine.wait_for(task, end - now):
+                    break
+                self.step()
+                if call.flight is flight and not call.done() and self._threads < 2:
+                    break
+            elif not may_sleep or self._threads < 2 or stop_of_thread.get() is not None:
+                break
+            else:
+                call.waiter = sleeper = Sleeper()
+                try:
+                    if self._task_of(call) is task and not call.done():
+                        sleeper.sleep(end - now)
+                finally:
+                    call.waiter = None
+            now = _monotonic()
+        return None if timeout is None else max(0.0, timeout - (_monotonic() - began))
+
+    def _wait_interrupted(self, call: Call) -> None:
+        if is_interactive():
+            self.cancel(call, True)
+        elif not self._is_nested():
+            # The end of a script cancels the tasks that it was waiting for.
+            self.force([call])
+        self.engine.cancel_interrupted([call.sequence])
+
+    def awaiter(self, call: Call) -> Any:
+        """See `futures.Pool`."""
+        loop = running_loop()
+        if call.waiter is not None or loop is None or self.engine.blocked is not None:
+            return None
+        reader = self._readers.get(loop)
+        if reader is None:
+            for closed in [other for other in self._readers.copy() if other.is_closed()]:
+                self._readers.pop(closed, None)
+            reader = LoopReader(loop, self.sender.calls.answers.take_from, self.step)
+            self._readers[loop] = reader
+        call.waiter = waiter = Awaiter(reader)
+        if call.done():
+            call.waiter = None
+            return None
+        if (line := self.ledger.unanswered.get(call.sequence)) is not None:
+            if not waiter.sent(line):
+                line.watch()
+            elif (flight := call.flight) is not None:
+                flight.is_claimed = True
+        return waiter.woken
+
+    def became_idle(self) -> None:
+        """See `Dispatcher`."""
+        readers, self._readers = self._readers, {}
+        for reader in readers.values():
+            reader.close()
+
+
+class _Inputs:
+    """A waiter like those of `concurrent.futures`. A callback would fetch large values."""
+
+    #: A future inside a task looks at this.
+    event = None
+
+    def __init__(self, front: Front, call: Call, inputs: Sequence[Any]) -> None:
+        self._front: Front | None = front
+        self._call, self._left = call, set(map(id, inputs))
+        self._waiters: list[Any]
+        for future in inputs:
+            future._waiters.append(self)
+
+    def add_result(self, future: Any) -> None:
+        """Called under `outcome_lock` by the thread that ends an input."""
+        self._left.discard(id(future))
+        front = self._front
+        if not self._left and front is not None:
+            front.unparked.append(self._call)
+            front.engine.later(front.step)
+            self._front = None
+            del self._call
+
+    add_exception = add_cancelled = add_result

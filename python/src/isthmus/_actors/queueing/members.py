@@ -1,0 +1,60 @@
+"""The actors of a pool, and the forms in which calls reach them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from ..._link.option_sets import OptionSet, option_set
+from ...future import Future
+from ...options import TaskOptions
+from .. import limits
+from ..target import Target
+from .core import Kind, Member
+
+
+class Form(Kind):
+    """A method with its options, which may name any actor. `function` is None for a Swift actor."""
+
+    def __init__(
+        self, method: str, options: TaskOptions, function: Callable[..., Any] | None, batch_size: int = 0
+    ) -> None:
+        assert options.role is not None, "a call names an actor"
+        super().__init__(batch_size, is_stream=options.role.is_stream)
+        self.method, self.options, self.function, self.role = method, options, function, options.role
+        self.deadline, self.limits = options.deadline, options.time_limits
+
+    def __repr__(self) -> str:
+        return str(self.options.name)
+
+
+class Replica(Member[Any]):
+    """An actor as a member of a pool."""
+
+    def __init__(self, target: Target, places: int) -> None:
+        super().__init__(places)
+        self.target = target
+        #: The open probe, or the one that has found it ended; and when that was sent.
+        self.probe: Future[Any] | None = None
+        self.probed_at = 0.0
+        self.probe_form: Form | None = None
+        self.was_ready = False
+        #: Whether it has left the pool, and only finishes its calls.
+        self.is_leaving = False
+        #: The open question to the scheduler about its restart, and when the last one was asked.
+        self.question: Any = None
+        self.asked_at = 0.0
+        self._options: dict[tuple[Form, bool], OptionSet] = {}
+
+    def options(self, form: Form, is_shared: bool = False) -> OptionSet:
+        """The options of a task. One that `is_shared` by callers is never repeated as a whole."""
+        found = self._options.get((form, is_shared))
+        if found is None:
+            options = replace(form.options, role=form.role._replace(callee=self.target.id))
+            if is_shared:
+                options = replace(options, idempotent=False, retries=None)
+            if len(self._options) >= limits.METHOD_VIEWS_MAX:
+                self._options.clear()
+            found = self._options[form, is_shared] = option_set(options)
+        return found
