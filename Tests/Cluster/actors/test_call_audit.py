@@ -12,6 +12,8 @@ import pytest
 from benchmarks.soak.calls import audit, limits, paths, plan
 from kit.cluster import BINARY, ROOT
 
+from isthmus._actors.limits import POOL_BACKLOG_CALLS_MIN
+
 if TYPE_CHECKING:
     from benchmarks.soak.records import Record
 
@@ -54,6 +56,7 @@ def test_the_limits_are_those_of_the_sources() -> None:
         "actorCallsAhead": limits.CALLS_AHEAD,
     }
     assert {name: value(name) for name in drawn} == drawn
+    assert limits.POOL_BACKLOG_CALLS == POOL_BACKLOG_CALLS_MIN
 
 
 def submitted(key: str = "a", since: float = 0, **traits: Any) -> Record:
@@ -104,6 +107,8 @@ GOOD = {
     "two clients": [submitted(), submitted("b", 1, client="two"), ran("b"), ran(), ended(), ended("b")],
     "submits that overlap": [submitted(), submitted("b", 0.2), ran("b"), ran(), ended(), ended("b")],
     "a retry": [RETRIED, ran(token="first"), ran(), ended(outcome="raised")],
+    "a split batch": [submitted(), ran(token="first", batch=4, batch_raises=True), ran(batch=2), ended()],
+    "a pool in any order": started("cba", target=plan.ACTOR_POOL),
     "cancelled in time": [submitted(), cancel(True), CANCELLED],
     "cancelled too late": [submitted(), ran(), cancel(False), ended()],
     "stopped": [submitted(), ran(), cancel(True, running=True), CANCELLED],
@@ -118,6 +123,12 @@ BAD = {
         "more often",
         [submitted(options={"idempotent": True, "retries": 1}), ran(token="first"), ran(), ended()],
     ),
+    "a good batch twice": ("more often", [submitted(), ran(token="first", batch=4), ran(batch=2), ended()]),
+    "a failed batch twice": (
+        "more often",
+        [submitted(), ran(token="first", batch=2, batch_raises=True), ran(batch=2), ended()],
+    ),
+    "a batch too large": ("larger than", [submitted(), ran(batch=plan.BATCH_SIZE + 1), ended()]),
     "a retry too many": ("more often", [RETRIED, ran(), ran(), ran(), ended(outcome="raised")]),
     "cancelled, but ran": ("True, but the call ran", [submitted(), ran(), cancel(True), CANCELLED]),
     "no follower, but ran": ("True, but the call ran", behind_a_stopped_task(idempotent=False)),

@@ -8,8 +8,11 @@ names its client, its thread and its position there. The field `event` is one of
 
     submitted   key, client, since, at, input, and the fields of `Call`     by a caller, after `submit`
     ran         key, at, token, pid, input, is_intact                       by an executor, as the call begins
+                and for a part of a batch: batch, batch_raises
     cancel      key, at, running, answer                                    by a caller, after `cancel`
     ended       key, at, outcome, token or error, is_intact, direct         by a caller
+                and for a call that its pool has moved: was_taken_back
+    changed     change                                                      by the caller that has a pool
     closed      client, link, suspensions                                   by a caller that has finished
     paused      role, pid, since, at                                        by whoever has paused a process
     trouble     what                                                        a process has crashed or hangs

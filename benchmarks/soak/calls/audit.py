@@ -7,13 +7,14 @@ process is lost.
 from __future__ import annotations
 
 import bisect
+import itertools
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from ..records import Record
-from .plan import ACTOR_POOL, ACTORS
+from .plan import ACTORS, BATCH_SIZE
 
 
 @dataclass
@@ -63,8 +64,15 @@ def histories(records: Iterable[Record]) -> dict[str, History]:
 
 def _of_runs(call: History) -> Iterator[str]:
     retries = call.submitted["options"].get("retries", 0) if call.submitted["raises"] else 0
-    if len(call.runs) > 1 + retries:
+    # A batch that raises runs again in smaller ones.
+    split = sum(
+        run.get("batch_raises", False) and later["batch"] < run["batch"]
+        for run, later in itertools.pairwise(call.runs)
+    )
+    if len(call.runs) > 1 + retries + split:
         yield "a call ran more often than it may"
+    if any(run.get("batch", 0) > BATCH_SIZE for run in call.runs):
+        yield "a batch was larger than it may be"
     if not all(run["is_intact"] for run in call.runs):
         yield "a call got damaged arguments"
     given = [run["token"] for run in call.source.runs[-1:]] if call.source else [None]
@@ -125,10 +133,13 @@ def _of_outcome(call: History) -> Iterator[str]:
 
 
 def _of_order(calls: Iterable[History]) -> Iterator[Violation]:
-    """A call comes before another of its client if `submit` had returned before the other's began."""
+    """A call comes before another of its client if `submit` had returned before the other's began.
+
+    A pool promises no order, because it takes calls back, and lets others pass those that wait for a value.
+    """
     queues: dict[tuple[str, int], list[History]] = defaultdict(list)
     for call in calls:
-        if call.runs and call.submitted["target"] in (*ACTORS, ACTOR_POOL):
+        if call.runs and call.submitted["target"] in ACTORS:
             queues[call.submitted["client"], call.runs[0]["pid"]].append(call)
     for queue in queues.values():
         # The other threads of an actor may each have taken a call without having logged it. A stopped call

@@ -12,12 +12,13 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import CancelledError, ThreadPoolExecutor
+from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import isthmus
+from isthmus._actors.queueing.endings import Endings
 from isthmus._direct.line import Line
 from isthmus._protocol import wire
 
@@ -59,6 +60,20 @@ def watch_direct_calls() -> dict[int, str]:
     return answers
 
 
+def watch_returned_calls() -> set[isthmus.Future[Any]]:
+    """The calls that a pool of this process has taken back. No public name tells that."""
+    calls: set[isthmus.Future[Any]] = set()
+    returned = Endings._returned
+
+    def noting(endings: Endings, flight: Any) -> None:
+        calls.update(flight.calls)
+        returned(endings, flight)
+
+    watched: Any = Endings
+    watched._returned = noting
+    return calls
+
+
 @dataclass
 class Made:
     """A call that was submitted."""
@@ -78,20 +93,44 @@ class Session:
         self.pauser = Pauser(folder, self.log, cluster["pids"])
         self.executors: dict[str, int] = cluster["executors"]
         self.answers = watch_direct_calls()
+        self.returned = watch_returned_calls()
+        #: The changes of the pool go on beside its calls, one after another.
+        self.changer = ThreadPoolExecutor(1)
+        self.changes: list[Future[None]] = []
         self.actors = {actor: client.get_actor(actor) for actor in plan.ACTORS}
         self._submitters: dict[str, Callable[..., isthmus.Future[Any]]] = {}
 
     @functools.cached_property
     def pool(self) -> isthmus.ActorPool:
-        return self.client.actor_pool(tasks.Plain, size=2)
+        serving = isthmus.Serving({"batch": plan.BATCH_SIZE})
+        pool = self.client.options(grace=plan.AMPLE_SECONDS).actor_pool(tasks.Plain, size=2, serving=serving)
+        pool.ready(HANG_SECONDS)
+        return pool
+
+    def change_pool(self, change: str) -> None:
+        pool = self.pool
+
+        def make() -> None:
+            if change == "replace":
+                pool.replace(tasks.Plain)
+            else:
+                pool.resize(3 if change == "grow" else 2)
+            self.log.write("changed", change=change)
+
+        if change == "hold":
+            # As another process of a server would. The actor may leave the pool before this call arrives.
+            pool.actors[0].hold(plan.HOLD_SECONDS)
+        else:
+            self.changes.append(self.changer.submit(make))
 
     def submitter(self, call: Call) -> Callable[..., isthmus.Future[Any]]:
         name = f"{call.target} {call.options}"
         if name not in self._submitters:
             # With the default grace, a pause could get the executor of a stopped call killed.
             options: dict[str, Any] = {**call.options, "grace": plan.AMPLE_SECONDS}
-            if call.target == plan.ACTOR_POOL:
-                self._submitters[name] = functools.partial(self.pool.submit, "call")
+            if call.target in plan.POOLS:
+                method = "batch" if call.target == plan.BATCHES else "call"
+                self._submitters[name] = functools.partial(self.pool.submit, method)
             elif call.target in plan.ACTORS:
                 self._submitters[name] = self.actors[call.target].call.options(**options)
             else:
@@ -145,6 +184,8 @@ class Player:
             call.result_bytes, call.buffers,
         )  # fmt: skip
         submit, argument = session.submitter(call), tasks.ballast(key, call.argument_bytes, call.buffers)
+        if call.change:
+            session.change_pool(call.change)
         if call.pause:
             session.pauser.begin(call.pause, session.executors.get(call.target))
         since = time.monotonic()
@@ -204,6 +245,8 @@ class Player:
             told = {"outcome": "error", "error": repr(error)}
         made.has_ended = True
         direct = self.session.answers.get(future.sequence)
+        if future in self.session.returned:
+            told["was_taken_back"] = True
         self.log.write("ended", key=made.key, at=time.monotonic(), task=future.task_id, direct=direct, **told)
 
 
@@ -233,7 +276,7 @@ def main(folder: Path, seed: int, name: str) -> None:
             for number, episodes in enumerate(caller.threads)
         ]
     session.pauser.wait()
-    if errors := [error for one in played if (error := one.exception())]:
+    if errors := [error for one in [*played, *session.changes] if (error := one.exception())]:
         for error in errors:
             sys.excepthook(type(error), error, error.__traceback__)
         # An ordinary exit would wait for the calls that hang.

@@ -32,4 +32,6 @@ DIRECT_TIME_LIMIT_SECONDS = 0.1
 SILENCE_SECONDS = 1.0
 #: The calls of an actor that its worker holds beside the running ones.
 CALLS_AHEAD = 512
+#: With more unfinished calls for each member, the queue of a pool sends calls ahead.
+POOL_BACKLOG_CALLS = 64
 OBJECT_BYTES = SIZES["valueBytesUnaskedMax"]

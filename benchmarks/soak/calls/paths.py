@@ -15,10 +15,7 @@ REQUIRED = [
     *(f"direct call {end}" for end in ("answered", "handed over", "returned", "given up")),
     *(f"direct call of the {actor}" for actor in plan.ACTORS),
     "direct call with a second copy, while the scheduler was paused",
-    *(
-        f"value of the {target}"
-        for target in (*plan.ACTORS, plan.ACTOR_POOL, *plan.TASKS, "chain", "backlog")
-    ),
+    *(f"value of the {target}" for target in (*plan.ACTORS, *plan.POOLS, *plan.TASKS, "chain", "backlog")),
     *(
         f"{what} {side} {name}"
         for what in ("arguments", "result")
@@ -29,6 +26,8 @@ REQUIRED = [
     *(f"outcome {outcome}" for outcome in ("value", "raised", "cancelled", "timed out")),
     *(f"cancel() returned {answer}" for answer in (True, False)),
     "cancel() of a direct call",
+    *("batch of several calls", "batch that was split", "call that its pool took back"),
+    *(f"change of the pool: {change}" for change in ("grow", "shrink", "replace")),
     "cancel(running=True) of a call that ran",
     *(f"{link} caller" for link in ("local", "durable", "tcp")),
     *(f"pause of the {role}" for role in plan.ROLES),
@@ -66,7 +65,11 @@ def _of_call(call: History, pauses: list[Record]) -> Iterator[str]:
             yield "cancel() of a direct call"
     elif call.cancel.get("answer") and call.runs:
         yield "cancel(running=True) of a call that ran"
-    if len(call.runs) > 1 and made["raises"]:
+    if call.ended.get("was_taken_back"):
+        yield "call that its pool took back"
+    if any(run.get("batch", 0) > 1 for run in call.runs):
+        yield "batch that was split" if len(call.runs) > 1 else "batch of several calls"
+    elif len(call.runs) > 1 and made["raises"]:
         yield "retry"
     # Only a follower gets its argument without the scheduler.
     if call.runs and call.source and call.source.runs and is_in_pause(call.source.runs[0], call.runs[0]):
@@ -82,6 +85,8 @@ def reached(records: list[Record]) -> Counter[str]:
         if call.ended:
             counts.update(_of_call(call, of_scheduler))
     for record in records:
+        if record["event"] == "changed":
+            counts[f"change of the pool: {record['change']}"] += 1
         if record["event"] == "closed":
             counts[f"{record['link']} caller"] += 1
             counts["caller that suspended its tasks"] += record["suspensions"] > 0

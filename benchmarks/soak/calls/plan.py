@@ -16,8 +16,11 @@ T = TypeVar("T")
 
 #: The actors that all callers share, with their concurrency.
 ACTORS = {"serial actor": 1, "second serial actor": 1, "threaded actor": 3, "async actor": 3}
-#: It belongs to the first caller.
-ACTOR_POOL = "actor pool"
+#: Two methods of one pool, which belongs to the first caller.
+ACTOR_POOL, BATCHES = POOLS = ("actor pool", "batches of the pool")
+BATCH_SIZE = 4
+#: A member that something else holds for so long loses the calls that it has not begun.
+HOLD_SECONDS = 0.3
 TASKS = ["task", "thread pool", "asyncio pool"]
 ROLES = ["scheduler", "worker", "executor", "caller"]
 #: The ways to wait for a future. Each reads the answer of a direct call in another place.
@@ -65,6 +68,8 @@ class Call:
     wait: str | None = None
     #: It is made up to so many times, until it has been answered directly.
     tries: int = 1
+    #: What happens to the pool just before `submit`: "hold" a member, "grow", "shrink" or "replace".
+    change: str | None = None
 
 
 #: Calls of one thread, which have all ended before its next episode begins.
@@ -137,7 +142,7 @@ class Drawing:
         return round(limit * (1 + side * self.chance.uniform(0.05, 0.5)), 6)
 
     def options(self, target: str) -> dict[str, Any]:
-        if target == ACTOR_POOL:
+        if target in POOLS:
             return {}
         options: dict[str, Any] = {"idempotent": self.happens(0.4)}
         if self.happens(0.2):
@@ -211,12 +216,21 @@ class Drawing:
             target = self.chance.choice(targets)
             follows = self.chance.randint(1, place) if place and self.happens(0.3) else 0
             wait = self.chance.choice(WAITS) if self.happens(0.2) else None
-            call = self.varied(Call(target, self.options(target), follows=follows, wait=wait), 0.4)
-            if target == ACTOR_POOL and call.cancel:
-                # Its calls have the default grace, so a pause could get the actor killed.
-                call = replace(call, cancel=replace(call.cancel, running=False))
-            episode.append(call)
+            episode.append(self.varied(Call(target, self.options(target), follows=follows, wait=wait), 0.4))
         return episode
+
+    def queue(self, change: str | None) -> Episode:
+        """Calls wait in the pool, are joined and split, leave, and meet a change of its members."""
+        calls = [Call(self.chance.choice([*POOLS, BATCHES]), seconds=0.001) for _ in range(30)]
+        calls = [replace(self.varied(call, 0.15), raises=self.happens(0.1)) for call in calls]
+        place = 0 if change == "hold" else self.chance.randrange(len(calls))
+        calls[place] = replace(calls[place], change=change)
+        return calls
+
+    def pool_backlog(self) -> Episode:
+        """So many short calls are sent ahead, some of them to a member that is held."""
+        calls = [self.varied(Call(ACTOR_POOL), 0.005) for _ in range(3 * limits.POOL_BACKLOG_CALLS)]
+        return self.with_series([*calls[:-20], replace(calls[-20], change="hold"), *calls[-19:]])
 
     def chain(self) -> Episode:
         first = Call("chain", {"idempotent": self.happens(0.75)}, seconds=self.chance.choice([0, 0.001]))
@@ -251,8 +265,11 @@ class Drawing:
         return [first, replace(call, argument_bytes=0, pause=Pause("executor", seconds))]
 
     def thread(self, link: str, has_pool: bool, extra: list[Episode]) -> list[Episode]:
-        targets = [*ACTORS, *TASKS, *TASKS, *[ACTOR_POOL] * 3 * has_pool]
+        targets = [*ACTORS, *TASKS, *TASKS, *POOLS * 2 * has_pool]
         episodes = [*extra, self.backlog(), self.chain(), self.chain()]
+        if has_pool:
+            changes = (None, "hold", "hold", "grow", "shrink", "replace")
+            episodes += [*map(self.queue, changes), self.pool_backlog()]
         episodes += [self.mixed(targets) for _ in range(3)]
         episodes += [draw() for draw in (self.lone, self.overtaking) for _ in range(4)]
         episodes += [self.hand_over() for _ in range(6 if link == "local" else 2)]

@@ -47,12 +47,12 @@ def _log(folder: str) -> Log:
     return Log(Path(folder), "runs")
 
 
-def _begin(order: Order, argument: Ballast, source: Value | None) -> str:
+def _begin(order: Order, argument: Ballast, source: Value | None, **of_batch: object) -> str:
     folder, key, _, _, prints, size, _, _ = order
     token = os.urandom(6).hex()
     _log(folder).write(
         "ran", key=key, at=time.monotonic(), token=token, pid=os.getpid(), input=source and source[0],
-        is_intact=is_intact(argument, key, size),
+        is_intact=is_intact(argument, key, size), **of_batch,
     )  # fmt: skip
     if prints:
         print(key)
@@ -101,6 +101,17 @@ class Plain:
 
     def call(self, order: Order, argument: Ballast, source: Value | None) -> Value:
         return task(order, argument, source)
+
+    def batch(
+        self, orders: list[Order], arguments: list[Ballast], sources: list[Value | None]
+    ) -> list[Value]:
+        about = {"batch": len(orders), "batch_raises": any(order[3] for order in orders)}
+        tokens = [_begin(*call, **about) for call in zip(orders, arguments, sources, strict=True)]
+        time.sleep(max(order[2] for order in orders))
+        return list(map(_end, orders, tokens))
+
+    def hold(self, seconds: float) -> None:
+        time.sleep(seconds)
 
 
 class Asynchronous:

@@ -21,9 +21,6 @@ class Connected(Protocol):
     def session(self) -> Submitter:
         """The session of this process."""
 
-    def ship_edits(self) -> Callable[[], None]:
-        """Send the shipped files again if they were edited. Returns a function that undoes this."""
-
 
 class Owner(Protocol):
     """What reaches a cluster, and keeps its connection open."""
@@ -53,9 +50,10 @@ def engine_of(owner: Owner) -> Engine:
     return owner._connection.session().engine
 
 
-def ship_edits(owner: Owner) -> Callable[[], None]:
-    """See `Connected`."""
-    return owner._connection.ship_edits()
+def ship_edits(client: Any) -> Callable[[], None]:
+    """See `Connection.ship_edits`."""
+    undo: Callable[[], None] = client._connection.ship_edits()
+    return undo
 
 
 def submit_own(view: Any, function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Future[Any]:

@@ -118,7 +118,8 @@ class CallQueue(Generic[C]):
 
     def dispatch(self, now: float) -> list[Flight[C]]:
         """Give waiting calls to the members that can take them."""
-        waiting, made = self.waiting, []
+        waiting = self.waiting
+        made: list[Flight[C]] = []
         self.due = math.inf
         while waiting and not self.is_paused:
             member = self._free_member()

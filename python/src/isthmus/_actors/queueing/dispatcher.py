@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from ..._base.interrupts import is_interactive
 from ..._base.locks import reentrant_lock
+from ..._engine.subtasks import Attempt
 from ..._future_owner import run_callbacks
 from ..._ledger import fail, outcome_lock
 from ..._protocol import wire
@@ -43,7 +44,7 @@ class Dispatcher:
     """The queue of one pool in one session. While it has calls, it is a `Feed` of the engine."""
 
     #: See `Feed`. Its calls may come from many tasks.
-    parent = None
+    parent: Attempt | None = None
 
     def __init__(self, submitter: Submitter, serving: Serving) -> None:
         self.submitter, self.engine, self.ledger = submitter, submitter.engine, submitter.engine.ledger

@@ -53,6 +53,8 @@ class Front(Dispatcher):
         self.is_serving = serving is not None
         #: The size of the arguments of all calls so far.
         self._bytes = 0
+        #: Up to this total, the waiting calls are known to be within the client's limit of bytes.
+        self._bytes_allowed = 0
         self._readers: dict[Any, LoopReader] = {}
         #: The number of threads that wait for calls.
         self._threads = 0
@@ -104,8 +106,8 @@ class Front(Dispatcher):
         except Exception as error:
             raise_if_from_handler(error)
             values = tuple(column[0] if len(column) == 1 else column for column in lists)
-            named = dict(zip(names, values[count:], strict=True))
-            return self.submitter.failed(not_serializable(self.engine, error, form, values[:count], named))  # type: ignore[arg-type]
+            shown = dict(zip(names, values[count:], strict=True))
+            return self.submitter.failed(not_serializable(self.engine, error, form, values[:count], shown))  # type: ignore[arg-type]
         call: BatchedFuture[Any] = BatchedFuture(self.engine, self, form, part, _monotonic())
         is_alone = type(part) is Packed
         call.group = object() if is_alone else (form, count, names)
@@ -121,7 +123,8 @@ class Front(Dispatcher):
             if len(waiting) >= self.queue.max_waiting and not is_bulk:
                 # Encoding the arguments would be most of the cost of a refusal.
                 self._refuse_if_full(None)
-            if not self._has_room():
+            is_many = len(waiting) + len(self.parked) >= ledger.credit.most[0]
+            if (is_many or self._bytes >= self._bytes_allowed) and not self._has_room():
                 self.engine.wait_for(Condition(lambda: ledger.refusal is not None or self._has_room()), None)
         if ledger.refusal is not None:
             raise self.submitter.refusal()
@@ -134,7 +137,8 @@ class Front(Dispatcher):
         except RuntimeError:
             # Another thread has changed it at this moment.
             return True
-        return first is None or (len(waiting) + len(parked) < tasks and self._bytes - first.offset < size)
+        self._bytes_allowed = (self._bytes if first is None else first.offset) + size
+        return len(waiting) + len(parked) < tasks and self._bytes < self._bytes_allowed
 
     def _add(self, call: Call, size: int, dependencies: Sequence[int]) -> Future[Any]:
         form, queue = call.kind, self.queue

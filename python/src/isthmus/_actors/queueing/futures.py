@@ -77,6 +77,7 @@ class QueuedFuture(Future[T]):
     _data: Any
     _stage: int
     _owner: Engine
+    flight: Any
 
     #: See `core.Call`.
     group: object = None

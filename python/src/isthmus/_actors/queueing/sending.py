@@ -100,6 +100,7 @@ class Sender:
     def _submit(self, task: Call, member: Any, packed: Packed, call: Call, is_shared: bool = False) -> bool:
         """Submit `task` with the options and the context of `call`. Returns false if there is no credit."""
         ledger, form, submitter = self._ledger, call.kind, self._submitter
+        buffers: list[Any]
         data, buffers, dependencies = packed
         credit, size = ledger.credit, (packed.size if buffers else len(data)) + limits.FRAME_BYTES
         if (
