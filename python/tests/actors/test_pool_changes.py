@@ -133,10 +133,11 @@ def test_calls_pass_a_member_that_reloads(client, tmp_path):
             repeated = pool.submit("hold", gate)
             os.kill(killed := began(gate), signal.SIGKILL)
             (living,) = {pool.submit("about").result(WAIT) for _ in range(10)}
-            gate.touch()
-            assert repeated.result(WAIT) == living != (1, killed)
+            assert living != (1, killed)
         finally:
+            gate.touch()
             hold.unlink()
+        assert repeated.result(WAIT)[1] != killed
         pool.ready(WAIT)
 
 

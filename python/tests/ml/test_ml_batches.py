@@ -51,8 +51,27 @@ def test_an_endless_input_is_read_a_limited_way_ahead(client):
     for batch in map_batches(Scale, numbers, batch_size=2, actors=2):
         if batch == [100, 101]:
             break
-    assert next(numbers) <= 102 + 2 * 2 * _batches.READ_AHEAD_PER_ACTOR
+    assert next(numbers) <= 102 + 2 * 2 * _batches.READ_AHEAD_GROUPS * _batches.GROUP_BATCHES_MAX
     assert client.actors() == []
+
+
+def test_short_batches_share_tasks_but_neither_buffers_nor_errors(client):
+    def build():
+        buffer, seen = np.zeros(1), set()
+
+        def apply(batch):
+            assert batch[0] not in seen, "a batch ran twice"
+            seen.add(batch[0])
+            buffer[0] = 1 / int(300 - batch[0])
+            return buffer, isthmus.get_task().task_id
+
+        return apply
+
+    found = []
+    with pytest.raises(ZeroDivisionError):
+        found.extend(map_batches(build, np.arange(400), batch_size=1, actors=1))
+    assert [value[0] for value, _ in found] == [1 / (300 - number) for number in range(300)]
+    assert len({task for _, task in found}) < 300
 
 
 def test_tables_are_sliced_and_an_input_may_reuse_its_buffer(client):

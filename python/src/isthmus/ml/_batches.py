@@ -1,15 +1,16 @@
 """Batch inference: a model is built once in each of some actors, which share the batches.
 
-`ActorPool.map` gives calls to actors that still wait for a gpu, and results come in order, so one such actor
-would hold up all. Here an actor gets batches only once its model is built, and a batch whose actor is lost
-goes to any other.
+An actor gets batches only once its model is built. Unlike in an `ActorPool`, one that is lost is replaced,
+and its batch goes to any other. Short batches share a task, whose cost would be a large part of their time.
 """
 
 from __future__ import annotations
 
 import inspect
 import itertools
+import pickle
 import sys
+import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -35,6 +36,13 @@ LOSSES_MAX: Final = 3
 ACTORS_MAX: Final = 1_024
 #: A smaller array travels with its call, which saves a task. Larger ones are put into shared memory instead.
 CARRIED_BYTES_MAX: Final = 1 << 20
+#: Short batches share a task of about this length. A task costs all processes together about a millisecond.
+GROUP_SECONDS: Final = 0.025
+GROUP_BATCHES_MAX: Final = 8
+#: The groups per actor that are read ahead, if they have more batches than the usual number.
+READ_AHEAD_GROUPS: Final = 4
+#: A group ends once its results have this size, so that they still come with the outcome.
+GROUP_RESULT_BYTES: Final = 768 << 10
 
 
 def map_batches(
@@ -149,6 +157,7 @@ class BatchModel:
                 'batch, as in method="predict"'
             )
         self._apply = getattr(model, method)
+        self._failures: deque[Exception] = deque()
 
     def ready(self) -> None:
         """Ends when the model is built."""
@@ -157,12 +166,44 @@ class BatchModel:
         """The result for one batch."""
         return self._apply(batch)
 
+    def apply_group(self, batches: list[Any]) -> tuple[list[Any], bool]:
+        """The results for as many batches as make sense, and whether the next one has failed."""
+        results: list[Any] = []
+        end, size = time.monotonic() + 2 * GROUP_SECONDS, 0
+        for batch in batches:
+            try:
+                results.append(self._apply(batch))
+            except Exception as error:
+                self._failures.append(error)
+                return results, True
+            if len(results) == len(batches) or time.monotonic() > end:
+                break
+            # The model may reuse the buffer of its result.
+            try:
+                data = pickle.dumps(results[-1], 5)
+                size += len(data)
+                if size >= GROUP_RESULT_BYTES:
+                    break
+                results[-1] = pickle.loads(data)
+            except Exception:
+                # Only the executor's own pickler may be able to encode it.
+                break
+        return results, False
+
+    def fail(self) -> None:
+        """Raise the oldest exception of a group, so that it arrives like that of any task."""
+        raise self._failures.popleft()
+
 
 @dataclass(eq=False)
 class _Batch:
     #: A future or a copy, which is kept until its result is here.
     value: Any
     call: Future[Any] | None = None
+    #: Its result, if that came with a group.
+    results: list[Any] = field(default_factory=list)
+    #: Whether it has to be a task of its own, because a group with it has failed as a whole.
+    is_alone: bool = False
     #: Whether the call has ended for good.
     is_done: bool = False
     losses: int = 0
@@ -173,7 +214,14 @@ class _Member:
     actor: Actor
     #: None once the model is built.
     building: Future[None] | None
-    batches: deque[tuple[_Batch, Future[Any]]] = field(default_factory=deque)
+    batches: deque[tuple[list[_Batch], Future[Any]]] = field(default_factory=deque)
+
+
+def _may_join(batch: _Batch) -> bool:
+    """A batch that still waits for a future, or has none that is good, must not hold up others."""
+    value = batch.value
+    is_here = not isinstance(value, isthmus.Future) or (value.done() and not value.has_failed())
+    return is_here and not batch.is_alone and not batch.losses
 
 
 class _Inference:
@@ -189,6 +237,11 @@ class _Inference:
         self._pending: deque[_Batch] = deque()
         self._unsent: deque[_Batch] = deque()
         self._failed_starts = 0
+        #: How many batches share a task.
+        self._group = 1
+        # These options concern each batch.
+        options = getattr(view, "_task_options", TaskOptions())
+        self._may_group = not (options.time_limits or options.retries or options.result or options.replicas)
 
     def results(self, recipe: tuple[Any, ...], batches: Iterator[Any], most: int | None) -> Generator[Any]:
         most = most or min(self._default_size(), ACTORS_MAX)
@@ -203,7 +256,9 @@ class _Inference:
                 self._send()
                 if pending and pending[0].is_done:
                     yield from self._take_first()
-                elif has_more and len(pending) < most * READ_AHEAD_PER_ACTOR:
+                elif has_more and len(pending) < most * max(
+                    READ_AHEAD_PER_ACTOR, READ_AHEAD_GROUPS * self._group
+                ):
                     try:
                         pending.append(_Batch(self._keep(next(batches))))
                     except Exception as error:
@@ -246,9 +301,13 @@ class _Inference:
             member = min(ready, key=lambda member: len(member.batches), default=None)
             if member is None or len(member.batches) >= BATCHES_PER_ACTOR:
                 return
-            batch = self._unsent.popleft()
-            batch.call = member.actor.apply(batch.value)
-            member.batches.append((batch, batch.call))
+            joinable = itertools.takewhile(_may_join, itertools.islice(self._unsent, self._group))
+            group = [self._unsent.popleft() for _ in range(max(1, len(list(joinable))))]
+            if len(group) == 1:
+                call = group[0].call = member.actor.apply(group[0].value)
+            else:
+                call = member.actor.apply_group([batch.value for batch in group])
+            member.batches.append((group, call))
 
     def _collect(self) -> None:
         """Note the calls that have ended."""
@@ -256,7 +315,7 @@ class _Inference:
             if member.building is not None and member.building.done():
                 self._note_start(member, member.building.exception())
             while member.batches and member.batches[0][1].done():
-                batch, call = member.batches.popleft()
+                group, call = member.batches.popleft()
                 try:
                     error = call.exception()
                 finally:
@@ -264,9 +323,42 @@ class _Inference:
                     isthmus.show_output(call)
                 if isinstance(error, LOSSES):
                     self._drop(member)
-                    self._repeat(batch)
+                if len(group) > 1:
+                    self._take_group(member, group, call)
+                elif isinstance(error, LOSSES):
+                    self._repeat(group[0])
                 else:
-                    batch.is_done = True
+                    group[0].is_done = True
+                    self._note_pace(call, 1)
+
+    def _take_group(self, member: _Member, group: list[_Batch], call: Future[Any]) -> None:
+        try:
+            results, has_failed = call.result()
+        except Exception:
+            # Any of them may be the cause.
+            results, has_failed = [], False
+            for batch in group:
+                batch.is_alone = True
+        for batch, result in zip(group, results, strict=False):
+            batch.results, batch.is_done = [result], True
+        rest = group[len(results) :]
+        if has_failed:
+            failed = rest.pop(0)
+            failed.call = member.actor.fail()
+            member.batches.append(([failed], failed.call))
+        elif results and rest:
+            # An actor that stops early is likely to do that again.
+            self._group = len(results)
+        elif results:
+            self._note_pace(call, len(results))
+        self._unsent.extendleft(reversed(rest))
+
+    def _note_pace(self, call: Future[Any], count: int) -> None:
+        """A task has run so many batches. Groups grow gradually."""
+        outcome = call.outcome
+        if self._may_group and outcome is not None:
+            fitting = int(count * GROUP_SECONDS / max(outcome.ran, 1e-6))
+            self._group = max(1, min(fitting, 2 * self._group, GROUP_BATCHES_MAX))
 
     def _note_start(self, member: _Member, error: BaseException | None) -> None:
         member.building = None
@@ -284,7 +376,7 @@ class _Inference:
         self._members.remove(member)
         dismiss(self._client, [member.actor], [call for _, call in member.batches])
         while member.batches:
-            self._unsent.appendleft(member.batches.pop()[0])
+            self._unsent.extendleft(reversed(member.batches.pop()[0]))
 
     def _repeat(self, batch: _Batch) -> None:
         batch.losses += 1
@@ -294,6 +386,9 @@ class _Inference:
 
     def _take_first(self) -> Iterator[Any]:
         batch = self._pending[0]
+        if batch.results:
+            yield self._pending.popleft().results[0]
+            return
         assert batch.call is not None
         try:
             result = batch.call.result()
