@@ -47,12 +47,14 @@ def _log(folder: str) -> Log:
     return Log(Path(folder), "runs")
 
 
-def _begin(order: Order, argument: Ballast, source: Value | None, **of_batch: object) -> str:
+def _begin(
+    order: Order, argument: Ballast, source: Value | None, of_batch: dict[str, int] | None = None
+) -> str:
     folder, key, _, _, prints, size, _, _ = order
     token = os.urandom(6).hex()
     _log(folder).write(
         "ran", key=key, at=time.monotonic(), token=token, pid=os.getpid(), input=source and source[0],
-        is_intact=is_intact(argument, key, size), **of_batch,
+        is_intact=is_intact(argument, key, size), **(of_batch or {}),
     )  # fmt: skip
     if prints:
         print(key)
@@ -106,7 +108,7 @@ class Plain:
         self, orders: list[Order], arguments: list[Ballast], sources: list[Value | None]
     ) -> list[Value]:
         about = {"batch": len(orders), "batch_raises": any(order[3] for order in orders)}
-        tokens = [_begin(*call, **about) for call in zip(orders, arguments, sources, strict=True)]
+        tokens = [_begin(*call, about) for call in zip(orders, arguments, sources, strict=True)]
         time.sleep(max(order[2] for order in orders))
         return list(map(_end, orders, tokens))
 

@@ -43,26 +43,30 @@ class Plan(NamedTuple):
         """Start an actor."""
         return Replica(self.recipe.make(self.args, self.kwargs), self.recipe.concurrency)
 
+    def check(self, serving: Serving | None) -> None:
+        """Raise `AttributeError` if the class lacks a method that is to take batches."""
+        about = self.recipe.about
+        for method in serving.batching if serving else ():
+            if about.methods is not None and method not in about.methods and not method.startswith("_"):
+                raise actors.no_method(about.type, method, about.methods)
+
 
 class Membership:
     """The actors of a pool, with their queue in the present session."""
 
-    def __init__(self, client: Any, plan: Plan, size: int, serving: Serving | None) -> None:
-        self._client, self.serving = client, serving
-        self._check_batching(plan)
+    def __init__(self, members: Sequence[Replica], plan: Plan | None, serving: Serving | None) -> None:
+        self.client, self.serving = members[0].target.client(), serving
         self.plan, self._is_closed = plan, False
         self._changing = threading.Lock()
-        members = [plan.make() for _ in range(size)]
         self.front = self._new_front(members)
 
-    def _check_batching(self, plan: Plan) -> None:
-        about = plan.recipe.about
-        for method in self.serving.batching if self.serving else ():
-            if about.methods is not None and method not in about.methods and not method.startswith("_"):
-                raise actors.no_method(about.type, method, about.methods)
+    def _known_plan(self) -> Plan:
+        if self.plan is None:
+            raise TypeError("this pool was made of existing actors: use Client.actor_pool to change it later")
+        return self.plan
 
     def _new_front(self, members: Sequence[Replica]) -> Front:
-        front = Front(session_of(self._client), self.serving)
+        front = Front(session_of(self.client), self.serving)
         front.members = front.queue.members = members
         front.step()
         return front
@@ -70,7 +74,7 @@ class Membership:
     def current(self) -> Front:
         """The queue for new calls. A forked child has one of its own, and so has a renewed session."""
         front = self.front
-        if front.ledger.has_failed and (engine := session_of(self._client).engine) is not front.engine:
+        if front.ledger.has_failed and (engine := session_of(self.client).engine) is not front.engine:
             made = self._new_front([Replica(one.target, one.places) for one in self.members])
             # Another thread may have been faster.
             with engine.outbox.lock:
@@ -134,7 +138,7 @@ class Membership:
 
     def _held_up(self, front: Front, member: Replica) -> str:
         """The scheduler's words, if only actors of this pool keep this one from starting."""
-        row = request(self._client, "find", member.target.id).result()
+        row = request(self.client, "find", member.target.id).result()
         words = str((row or {}).get("held_up") or "")
         own = {one.target.id for one in front.members if not one.is_leaving}
         holders = set(re.findall(r"\b[0-9a-f]{16}-\d+", words))
@@ -164,29 +168,31 @@ class Membership:
             self.note_ended()
             living = [member for member in self.members if member.state != ENDED]
             staying = sorted(living, key=lambda member: member.state != READY)[:size]
-            new = self._started(front, self.plan, size - len(staying))
+            new = self._started(front, self._known_plan(), size - len(staying))
             old = self._swap(front, [member for member in living if member in staying] + new)
         self._retire(front, old)
 
     def replace(self, constructor: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         """See `ActorPool.replace`."""
-        plan = self.plan._replace(recipe=self.plan.recipe_for(constructor), args=args, kwargs=kwargs)
-        if plan.recipe.about.is_swift != self.plan.recipe.about.is_swift:
+        before = self._known_plan()
+        plan = before._replace(recipe=before.recipe_for(constructor), args=args, kwargs=kwargs)
+        if plan.recipe.about.is_swift != before.recipe.about.is_swift:
             raise TypeError(
                 "the actors of a pool keep their language, because waiting calls are encoded for it: make "
                 "another pool"
             )
-        self._check_batching(plan)
+        plan.check(self.serving)
         with self._change() as front:
-            undo = ship_edits(self._client)
+            undo = ship_edits(self.client)
             try:
                 new = self._started(front, plan, len(self.members))
             except BaseException:
                 with contextlib.suppress(ClusterError, RuntimeError):
                     undo()
                 raise
-            self.plan = plan
+            # In this order, because callers that see the new plan look up the methods of the members.
             old = self._swap(front, new)
+            self.plan = plan
         self._retire(front, old)
 
     def _started(self, front: Front, plan: Plan, count: int) -> list[Replica]:

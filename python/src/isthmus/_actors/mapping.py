@@ -77,7 +77,8 @@ class Feeder:
                 else:
                     return
         finally:
-            for future in pending:
+            # Those that wait in a pool come first, or they would take the places of the others.
+            for future in sorted(pending, key=lambda future: future.sequence > 0):
                 future.cancel()
 
     def _wait(self, pending: deque[Future[Any]], depth: int, deadline: float | None) -> None:

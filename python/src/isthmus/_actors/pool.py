@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -18,7 +18,9 @@ from .changes import Membership, Plan
 from .handle import Actor
 from .pool_calls import PoolCalls
 from .queueing.core import READY
+from .queueing.members import Replica
 from .serving import PoolStatus, Serving
+from .target import Target
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -33,9 +35,14 @@ class ActorPool:
     the pool's `with` block closes the actors, or kills them after an interrupt.
     """
 
-    def __init__(self, client: Any, plan: Plan, size: int, serving: Serving | None) -> None:
-        self._client = client
-        self._membership = Membership(client, plan, size, serving)
+    def __init__(
+        self,
+        targets: Sequence[Target],
+        concurrency: int,
+        plan: Plan | None = None,
+        serving: Serving | None = None,
+    ) -> None:
+        self._membership = Membership([Replica(target, concurrency) for target in targets], plan, serving)
         self._calls = PoolCalls(self._membership, {})
         self._calls_with_lists = PoolCalls(self._membership, {}, has_lists=True)
 
@@ -157,14 +164,15 @@ class ActorPool:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         """Close the actors. After an interrupt they are killed instead."""
-        if self._client.is_open:
+        if self._membership.client.is_open:
             (ActorPool.close if kind is None or issubclass(kind, Exception) else ActorPool.kill)(self)
 
     def __reduce__(self) -> Any:
         raise TypeError(f"{self!r} cannot be pickled: pass its `actors` instead")
 
     def __repr__(self) -> str:
-        return f"<ActorPool of {len(self._membership.members)} {self._membership.plan.recipe.about.type}>"
+        members = self._membership.members
+        return f"<ActorPool of {len(members)} {members[0].target.about.type}>"
 
 
 def calls_of_bindings(pool: ActorPool) -> PoolCalls:

@@ -153,6 +153,41 @@ class ActorCalls:
             raise
         return future
 
+    def submit_series(
+        self, number: int, options: OptionSet, calls: Sequence[tuple[Future[Any], bytes]]
+    ) -> None:
+        """Like `submit` with `queued`, for small pickles that wait behind other calls, outside of tasks.
+
+        The caller has checked the credit.
+        """
+        ledger, outbox, given = self._ledger, self._outbox, options.given
+        credit, table = ledger.credit, ledger.table
+        with outbox.lock:
+            self._check(number, True)
+            callee, chosen = self._callee(options.callee), outbox.define_options(options)
+            _hurry(callee)
+            for future, data in calls:
+                count = len(data)
+                size = count + _HEAD
+                set_label(sized(future, size), number, given)
+                while not future.sequence:
+                    sequence = ledger.sequence + 1
+                    record = pack_submit(
+                        wire.SUBMIT, 0, 0, count + BODY_BYTES, sequence, number, chosen, 0, wire.KIND_PYTHON,
+                        0, 0, wire.PICKLE, wire.FORM_INLINE, 0, count,
+                    ) + data  # fmt: skip
+                    # As in `submit`.
+                    if ledger.sequence < sequence:
+                        future.sequence = ledger.sequence = callee.last = callee.queued = sequence
+                        table[sequence] = future
+                        credit.bytes_submitted += size
+                        outbox.records += (record,)
+                        outbox.size += size
+                        outbox.tasks += 1
+                        outbox.task_bytes += size
+                if outbox.size >= FRAME_BYTES:
+                    outbox.close_frame()
+
     def _callee(self, actor: str) -> Callee:
         callees = self._callees
         if len(callees) >= limits.CALLEES_KEPT_MAX:

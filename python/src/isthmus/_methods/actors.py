@@ -117,7 +117,9 @@ def actor_pool(
     if serving is not _NOT_GIVEN and not isinstance(serving, Serving):
         kwargs["serving"] = serving
     plan = Plan(partial(recipe_of, self, settings=settings), recipe, args, kwargs)
-    return ActorPool(self.client, plan, size, serving if isinstance(serving, Serving) else None)
+    own = serving if isinstance(serving, Serving) else None
+    plan.check(own)
+    return ActorPool([recipe.make(args, kwargs) for _ in range(size)], recipe.concurrency, plan, own)
 
 
 def get_actor(self: AnyView, name: str) -> Actor:

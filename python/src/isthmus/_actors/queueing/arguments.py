@@ -21,7 +21,7 @@ from ..._pickling.packing import PROTOCOL, Packed, neutral_arguments, pack, too_
 from ...errors import LimitExceeded
 
 #: Values of these types never change, and contain nothing that `pack` has to look for.
-_PLAIN: Final = frozenset({type(None), bool, int, float, complex, str})
+PLAIN: Final = frozenset({type(None), bool, int, float, complex, str})
 #: The marker of a map with a length of two bytes, in the neutral encoding.
 _MAP: Final = b"\xde"
 
@@ -44,10 +44,6 @@ def whole(
     """The arguments of a call that is a task of its own. Raises what encoding them raises."""
     if is_swift:
         packed = neutral_arguments(engine, args, kwargs)
-    elif not kwargs and _PLAIN.issuperset(map(type, args)):
-        packed = _packed((pickle.dumps((args, kwargs), PROTOCOL), [], []))
-        if len(packed.data) < limits.INLINE_BYTES_MAX:
-            return packed
     else:
         packed = pack(engine, (with_out_of_band(args), kwargs), keep)
     if packed.size > limits.PAYLOAD_BYTES_MAX:
@@ -58,10 +54,6 @@ def whole(
             f"dependencies_per_task_max ({limits.DEPENDENCIES_PER_TASK_MAX})"
         )
     return packed
-
-
-#: Creates a `Packed` without calling a Python function.
-_packed: Final[Callable[[tuple[Any, ...]], Packed]] = partial(tuple.__new__, Packed)
 
 
 def columns(
@@ -77,7 +69,7 @@ def columns(
                 packed = neutral_arguments(engine, (value,), {}, aligns=False)
                 # This leaves out the header of the list of arguments.
                 column.append(packed.data[1:])
-            elif kind in _PLAIN or (kind is bytes and len(value) < OUT_OF_BAND_BYTES_MIN):
+            elif kind in PLAIN or (kind is bytes and len(value) < OUT_OF_BAND_BYTES_MIN):
                 column.append(value)
                 size += len(value) if kind is str or kind is bytes else 0
                 continue

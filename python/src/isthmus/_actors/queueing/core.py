@@ -60,6 +60,8 @@ class Member(Generic[C]):
         self.state = UNKNOWN
         #: When it was last known to start something without delay.
         self.prompt_at = -math.inf
+        #: When it has last got a call.
+        self.used_at = -math.inf
 
 
 class Flight(Generic[C]):
@@ -90,7 +92,7 @@ class Flight(Generic[C]):
 class CallQueue(Generic[C]):
     """The waiting calls of a pool, first in and first out, and the members that take them."""
 
-    def __init__(self, max_waiting: float = math.inf, batch_wait: float = 0, turn: int = 0) -> None:
+    def __init__(self, max_waiting: float = math.inf, batch_wait: float = 0) -> None:
         self.max_waiting, self.batch_wait = max_waiting, batch_wait
         #: Any thread may add a call at the end.
         self.waiting: OrderedDict[C, None] = OrderedDict()
@@ -98,12 +100,13 @@ class CallQueue(Generic[C]):
         #: Whether a lone call goes straight to its executor.
         self.is_direct = True
         self.is_paused = False
+        #: Whether one caller makes call after call without waiting, which is a backlog from the start.
+        self.is_series = False
         #: When `dispatch` has to be called for a batch that waits to be filled.
         self.due = math.inf
         #: The flights that had not started in time at the last `look`.
         self.overdue: list[Flight[C]] = []
         self._round_trip = math.inf
-        self._turn = turn
 
     @property
     def round_trip(self) -> float:
@@ -116,6 +119,15 @@ class CallQueue(Generic[C]):
         """Whether no member is left."""
         return all(member.state == ENDED for member in self.members)
 
+    def front(self, count: int) -> list[C]:
+        """The first waiting calls."""
+        while True:
+            try:
+                return list(islice(self.waiting, count))
+            except RuntimeError:
+                # Another thread has added one at this moment.
+                continue
+
     def dispatch(self, now: float) -> list[Flight[C]]:
         """Give waiting calls to the members that can take them."""
         waiting = self.waiting
@@ -125,8 +137,8 @@ class CallQueue(Generic[C]):
             member = self._free_member()
             if member is None:
                 return made + (self.force(list(waiting), now) if self.has_ended else self._send_ahead(now))
-            first = next(iter(waiting))
-            calls = self._next_batch(now) if first.kind.batch_size else (first,)
+            (first,) = self.front(1)
+            calls = self._next_batch(now, first) if first.kind.batch_size else (first,)
             if not calls:
                 break
             made.append(self.assign(member, calls, now))
@@ -134,22 +146,17 @@ class CallQueue(Generic[C]):
 
     def _free_member(self) -> Member[C] | None:
         """The least busy one. Among equally busy ones, they take turns."""
-        members, turn = self.members, self._turn
-        best, fewest, count = None, math.inf, len(members)
-        for place in range(turn, turn + count):
-            member = members[place % count]
+        best, least = None, (math.inf, 0.0)
+        for member in self.members:
             busy = len(member.flights)
-            if member.state == READY and busy < member.places and busy < fewest:
-                best, fewest, self._turn = member, busy, place % count + 1
-                if not busy:
-                    break
+            if member.state == READY and busy < member.places and (busy, member.used_at) < least:
+                best, least = member, (busy, member.used_at)
         return best
 
-    def _next_batch(self, now: float) -> Sequence[C]:
+    def _next_batch(self, now: float, first: C) -> Sequence[C]:
         """The first calls that need not wait for others; none if all do."""
         waiting = self.waiting
-        first = next(iter(waiting))
-        calls = list(islice(waiting, limits.POOL_BATCH_SEARCH * first.kind.batch_size))
+        calls = self.front(limits.POOL_BATCH_SEARCH * first.kind.batch_size)
         may_wait = self.batch_wait > 0 and len(waiting) < self.max_waiting
         while calls:
             first = calls[0]
@@ -163,11 +170,12 @@ class CallQueue(Generic[C]):
 
     def _send_ahead(self, now: float) -> list[Flight[C]]:
         """All places are taken. Let short calls wait behind other short ones, if that is faster."""
-        waiting, first = self.waiting, next(iter(self.waiting))
+        waiting, first = self.waiting, self.front(1)[0]
         if first.kind.seconds == math.inf:
             return []
         backlog = len(waiting) + sum(len(member.flights) for member in self.members)
-        is_backlog = first.is_bulk or backlog >= limits.POOL_BACKLOG_CALLS_MIN * len(self.members)
+        is_large = backlog >= limits.POOL_BACKLOG_CALLS_MIN * len(self.members)
+        is_backlog = is_large or first.is_bulk or self.is_series
         if self.is_direct and not is_backlog:
             return []
         way = self.round_trip
@@ -185,7 +193,7 @@ class CallQueue(Generic[C]):
         made: list[Flight[C]] = []
         for place, member in enumerate(sorted(members, key=lambda member: len(member.flights))):
             kind, room = None, 0
-            for call in list(islice(waiting, min(math.ceil(len(waiting) / (len(members) - place)), _MOST))):
+            for call in self.front(min(math.ceil(len(waiting) / (len(members) - place)), _MOST)):
                 if call.kind is not kind:
                     kind = call.kind
                     if kind.seconds >= short:
@@ -201,7 +209,7 @@ class CallQueue(Generic[C]):
     def assign(self, member: Member[C], calls: Sequence[C], now: float, is_ahead: bool = False) -> Flight[C]:
         """Make these calls one task of this member."""
         flight = Flight(member, calls, now, is_ahead)
-        member.flights[flight] = None
+        member.flights[flight], member.used_at = None, now
         for call in calls:
             call.flight = flight
             self.waiting.pop(call, None)
@@ -275,6 +283,10 @@ class CallQueue(Generic[C]):
     def look(self, members: Iterable[Member[C]], now: float, may_move: Callable[[Flight[C]], bool]) -> float:
         """Find the overdue flights. Returns when the next one may become overdue."""
         patience = limits.POOL_START_SECONDS + self.round_trip
+        if all(len(member.flights) > member.places for member in self.members):
+            # They have nowhere to go, and in a backlog there are many to look at.
+            self.overdue = []
+            return now + patience
         overdue, due = [], math.inf
         for member in members:
             for flight in member.flights:

@@ -9,7 +9,6 @@ The lock of the pool comes after `lead_lock`, and before the other locks of `_le
 from __future__ import annotations
 
 import math
-import os
 import time
 from collections import deque
 from collections.abc import Iterator, Sequence
@@ -32,6 +31,7 @@ from .futures import BatchedFuture
 from .members import Replica
 from .recalls import Recalls, is_being_recalled
 from .sending import Call, Sender, finish
+from .short_cut import ShortCut
 
 _monotonic = time.monotonic
 #: A member with more unfinished tasks is searched for ended ones only if it is full, or by the link's driver.
@@ -49,8 +49,7 @@ class Dispatcher:
     def __init__(self, submitter: Submitter, serving: Serving) -> None:
         self.submitter, self.engine, self.ledger = submitter, submitter.engine, submitter.engine.ledger
         most = math.inf if serving.max_waiting is None else serving.max_waiting
-        # The processes of a server should not all begin with the same member.
-        self.queue: CallQueue[Call] = CallQueue(most, serving.batch_wait, os.getpid())  # type: ignore[arg-type]
+        self.queue: CallQueue[Call] = CallQueue(most, serving.batch_wait)  # type: ignore[arg-type]
         self.lock = reentrant_lock()
         #: The members of the queue, with those that are starting or finishing their last calls.
         self.members: Sequence[Replica] = ()
@@ -66,6 +65,7 @@ class Dispatcher:
         self.sender = Sender(submitter, self.queue)
         self._endings = Endings(self.queue, self.sender, splits=serving.split_failed_batches)
         self._recalls = Recalls(self.queue, self.sender)
+        self._short_cut = ShortCut(self.queue, self.sender)
         self._is_due = self._is_thorough = self._was_interrupted = False
         self._busy_at = self._look_at = 0.0
         #: When the thread that drives the link has to come back, and when it will.
@@ -84,9 +84,10 @@ class Dispatcher:
                 # Acquire inside the `try`, because an interrupt can arrive directly after the call.
                 if lock.acquire(False):
                     self._is_due = False
-                    self._step(fresh)
+                    if self._is_thorough or self.unparked or not self._short_cut.step(fresh):
+                        self._step(fresh)
             except BaseException:
-                self._was_interrupted = True
+                self._was_interrupted = self._is_thorough = True
                 self.engine.later(self.tend)
                 raise
             finally:
@@ -113,14 +114,15 @@ class Dispatcher:
             try:
                 self._step(None)
             except BaseException:
-                self._was_interrupted = True
+                self._was_interrupted = self._is_thorough = True
                 raise
         if self._is_due:
             self.step()
 
-    def _step(self, fresh: Call | None) -> None:
+    def _step(self, fresh: Call | None) -> None:  # noqa: PLR0912 - each part is skipped without a call
         now, queue, sender, table = _monotonic(), self.queue, self.sender, self.ledger.table
         is_thorough, self._is_thorough, self.is_ahead = self._is_thorough, False, False
+        self._short_cut.until = 0.0
         if self._was_interrupted:
             queue.repair(self.members)
             self._was_interrupted, sender.has_unsent, is_thorough = False, True, True
@@ -141,6 +143,8 @@ class Dispatcher:
             self._recalls.take_back(now)
         if queue.waiting:
             self.send(queue.dispatch(now), fresh)
+        if not queue.waiting:
+            queue.is_series = False
         if queue.overdue:
             queue.doubt()
         is_busy, is_ahead = bool(queue.waiting or self.parked or self._endings.fetching), True
@@ -151,15 +155,23 @@ class Dispatcher:
                 sender.probe(member, now)
         self.is_ahead = is_ahead and not queue.waiting
         self._plan(now, is_busy)
+        # The link's driver comes back in time to look after the calls that the short cut sends.
+        is_calm = self.is_active and not (queue.overdue or self._was_interrupted or queue.batch_wait)
+        if (
+            is_calm
+            and self._due <= now + limits.POOL_START_SECONDS * 1.5
+            and len(self.members) <= _FEW_FLIGHTS
+        ):
+            self._short_cut.until = self._due
 
     def send(self, flights: Sequence[Any], fresh: Call | None = None) -> None:
         """Submit the tasks of new flights. The caller holds the lock."""
         # The member answers these calls with the error that has ended it.
         is_final = bool(flights) and flights[-1].member.state == ENDED
-        for flight in flights:
-            if is_final:
+        if is_final:
+            for flight in flights:
                 flight.calls[0].is_fixed = True
-            self.sender.send(flight, fresh)
+        self.sender.send_all(flights, fresh)
         self._look_at = min(self._look_at, self._recalls.due)
 
     def _rare_work(self, now: float) -> None:
@@ -187,12 +199,15 @@ class Dispatcher:
                 engine.lead.drained(1)
             sender.has_settled = False
         if is_busy:
-            self._busy_at, due = now, self._look_at
+            is_seen = self._short_cut.sent_at < self._recalls.due - limits.POOL_START_SECONDS
+            self._busy_at, due = now, self._look_at if is_seen else min(self._look_at, self._recalls.due)
             if not self.is_active:
                 engine.feeds.add(self)
                 engine.lead.tended.add(self)
                 self.is_active, self._promised = True, math.inf
-        elif self.is_active and (self.ledger.refusal is not None or now > self._busy_at + _IDLE):
+        elif self.is_active and (
+            self.ledger.refusal is not None or now > max(self._busy_at, self._short_cut.sent_at) + _IDLE
+        ):
             self.is_active, due = False, math.inf
             engine.lead.tended.discard(self)
             engine.feeds.discard(self)
@@ -320,7 +335,7 @@ class Dispatcher:
                     self.parked.pop(call, None)
                 self.send(flights)
             except BaseException:
-                self._was_interrupted = True
+                self._was_interrupted = self._is_thorough = True
                 raise
         self.catch_up()
 

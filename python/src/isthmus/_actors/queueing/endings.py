@@ -27,10 +27,17 @@ class Endings:
     def take(self, flights: Sequence[Flight[Call]], now: float) -> bool:
         """These flights of one member have no unfinished task. Returns whether calls wait again."""
         queue, returned = self._queue, []
+        total, count, last = 0.0, 0, None
         for flight in flights:
             task = flight.task
             if flight.returned:
                 returned.append(flight)
+            elif (
+                flight.is_ahead and task is not None and task.is_plain and (ran := task.let_go()) is not None
+            ):
+                # Of such a series, the queue only has to learn the mean run.
+                del flight.member.flights[flight]
+                total, count, last = total + ran, count + 1, flight
             elif task is None or not (task.sequence or task.done()):
                 self._sender.send(flight, None)
             elif task.done():
@@ -43,6 +50,8 @@ class Endings:
                     queue.ended(flight, now, ran)
                 else:
                     self._failed(flight, now)
+        if last is not None:
+            queue.ended(last, now, total / count)
         for flight in reversed(returned):
             self._returned(flight)
         return bool(returned)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 import sys
 import threading
 import time
@@ -23,7 +24,7 @@ from ..._engine.waiting import Condition, running_loop
 from ..._ledger import outcome_lock
 from ..._link.option_sets import DEFAULTS
 from ..._pickling.diagnosis import not_serializable, wrapped
-from ..._pickling.packing import Packed
+from ..._pickling.packing import PROTOCOL, Packed
 from ..._requests.put import put
 from ..._streams.reader import Reader
 from ..._submitter import Submitter
@@ -39,10 +40,14 @@ from .sending import Call
 from .waiters import Awaiter, LoopReader, Sleeper
 
 _monotonic = time.monotonic
+_dumps = pickle.dumps
+_are_plain = arguments.PLAIN.issuperset
 #: Contains "ps1" in interactive sessions; see `interrupts.is_interactive`.
 _system: Final = vars(sys)
 #: While calls pile up, every so many take a step, which may find the backlog large enough to send ahead.
 _CALLS_PER_STEP: Final = 32
+#: If so many calls wait although no caller does, they come from a loop.
+_SERIES_CALLS: Final = 3
 
 
 class Front(Dispatcher):
@@ -67,10 +72,15 @@ class Front(Dispatcher):
     ) -> Future[Any]:
         """Add a call that is a task of its own. `args` are those of the task."""
         waiting = self.queue.waiting
-        self._check(is_bulk)
-        keep = self.submitter.keep if len(waiting) < limits.POOL_SEGMENTS_MAX else bytes
+        if waiting or self.parked or self.ledger.refusal is not None:
+            self._check(is_bulk)
+        packed: Any = None
         try:
-            packed = arguments.whole(self.engine, args, kwargs, form.function is None, keep)
+            if form.is_plain and not kwargs and _are_plain(map(type, args)):
+                packed = _dumps((args, kwargs), PROTOCOL), (), ()
+            if packed is None or len(packed[0]) >= client_limits.INLINE_BYTES_MAX:
+                keep = self.submitter.keep if len(waiting) < limits.POOL_SEGMENTS_MAX else bytes
+                packed = arguments.whole(self.engine, args, kwargs, form.function is None, keep)
         except Exception as error:
             raise_if_from_handler(error)
             # The usual way knows the handles of other engines, and explains all other failures.
@@ -79,7 +89,9 @@ class Front(Dispatcher):
             return self.submitter.submit(function, args, kwargs, member.options(form))
         call: Call = QueuedFuture(self.engine, self, form, packed, _monotonic())
         call.is_bulk = is_bulk
-        return self._add(call, packed.size if packed.buffers else len(packed.data), packed.dependencies)
+        data, buffers, dependencies = packed
+        call.is_plain = form.is_plain and not buffers and len(data) < client_limits.INLINE_BYTES_MAX
+        return self._add(call, packed.size if buffers else len(data), dependencies)
 
     def submit_rows(
         self,
@@ -107,7 +119,8 @@ class Front(Dispatcher):
             raise_if_from_handler(error)
             values = tuple(column[0] if len(column) == 1 else column for column in lists)
             shown = dict(zip(names, values[count:], strict=True))
-            return self.submitter.failed(not_serializable(self.engine, error, form, values[:count], shown))  # type: ignore[arg-type]
+            method: Any = form
+            return self.submitter.failed(not_serializable(self.engine, error, method, values[:count], shown))
         call: BatchedFuture[Any] = BatchedFuture(self.engine, self, form, part, _monotonic())
         is_alone = type(part) is Packed
         call.group = object() if is_alone else (form, count, names)
@@ -147,6 +160,7 @@ class Front(Dispatcher):
         if form.limits or hooks or dependencies or self.engine.blocked or "ps1" in _system:
             if 0 in dependencies:
                 return self.submitter.failed(CancelledError("a future among its arguments was cancelled"))
+            call.is_plain = False
             self._note_circumstances(call, dependencies)
         try:
             if call.inputs and self._park(call):
@@ -154,6 +168,8 @@ class Front(Dispatcher):
             else:
                 queue.waiting[call] = None
                 count = len(queue.waiting)
+            if (call.is_bulk and not self.is_serving) or (count == _SERIES_CALLS and self._is_series()):
+                queue.is_series = True
             if form.deadline is not None and call.arrived + form.deadline < self.expires_at:
                 self.expires_at, count = call.arrived + form.deadline, 1
             if self.ledger.detached:
@@ -170,6 +186,11 @@ class Front(Dispatcher):
             self.engine.cancelling.submit_interrupted(None, error)
             raise
         return call
+
+    def _is_series(self) -> bool:
+        """Whether nobody waits for the waiting calls. A service is promised a free actor for each."""
+        calls = self.queue.front(_SERIES_CALLS)
+        return not self.is_serving and not self._threads and all(call.waiter is None for call in calls)
 
     def _note_circumstances(self, call: Call, dependencies: Sequence[int]) -> None:
         """Keep what its task needs of this moment."""

@@ -70,7 +70,8 @@ class QueuedFuture(Future[T]):
     """
 
     __slots__ = (
-        "arguments", "arrived", "flight", "is_bulk", "is_fixed", "kind", "offset", "pool", "waiter",
+        "arguments", "arrived", "flight", "is_bulk", "is_fixed", "is_plain", "kind", "offset", "pool",
+        "waiter",
     )  # fmt: skip
 
     _head: Any
@@ -110,6 +111,8 @@ class QueuedFuture(Future[T]):
         self.waiter: Waiter | None = None
         #: A fixed call keeps its task, because something else refers to that.
         self.is_bulk = self.is_fixed = False
+        #: Whether it is a single Python call with small arguments, and with nothing that has to go with it.
+        self.is_plain = False
 
     def cancel(self, *, running: bool = False) -> bool:
         """See `Future`."""
@@ -221,6 +224,17 @@ class QueuedFuture(Future[T]):
         with outcome_lock:
             if self._state == RUNNING:
                 self._state = PENDING
+
+    def let_go(self) -> float | None:
+        """If this single call has a small value, do what `finish` does, and return `run_seconds`."""
+        head, waiter = self._head, self.waiter
+        if type(head) is not bytes or self._state != FINISHED:
+            return None
+        if waiter is not None:
+            waiter.ended()
+        self.arguments = self.flight = self.waiter = self.pool = None
+        microseconds: int = _unpack_ran(head)[0]
+        return microseconds / 1e6
 
     def run_seconds(self) -> float | None:
         """For how long the task has run; None if it has ended without a value."""

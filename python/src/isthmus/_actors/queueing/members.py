@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
@@ -24,6 +25,7 @@ class Form(Kind):
         super().__init__(batch_size, is_stream=options.role.is_stream)
         self.method, self.options, self.function, self.role = method, options, function, options.role
         self.deadline, self.limits = options.deadline, options.time_limits
+        self.is_plain = function is not None and not self.is_stream
 
     def __repr__(self) -> str:
         return str(self.options.name)
@@ -35,6 +37,8 @@ class Replica(Member[Any]):
     def __init__(self, target: Target, places: int) -> None:
         super().__init__(places)
         self.target = target
+        # The processes of a server should not all begin with the same member.
+        self.used_at = -1.0 - os.urandom(1)[0]
         #: The open probe, or the one that has found it ended; and when that was sent.
         self.probe: Future[Any] | None = None
         self.probed_at = 0.0

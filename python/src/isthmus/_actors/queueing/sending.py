@@ -6,8 +6,10 @@ import copy
 import threading
 from collections.abc import Sequence
 from concurrent.futures import CancelledError
+from contextlib import suppress
 from contextvars import Context
-from typing import Any
+from itertools import groupby
+from typing import Any, Final
 
 from isthmus_bridge import actors, envelopes
 
@@ -17,7 +19,7 @@ from ..._link.swift_definitions import swift_number
 from ..._pickling.packing import Packed
 from ..._protocol import wire
 from ..._submitter import StaleNumber, Submitter
-from ...errors import LimitExceeded, SessionLost
+from ...errors import ClusterError, LimitExceeded, SessionLost
 from ...future import set_limits
 from ...options import ActorRole, SwiftFunction, TaskOptions
 from . import arguments
@@ -26,13 +28,15 @@ from .futures import BatchedFuture, QueuedFuture
 from .members import Form, Replica
 
 Call = QueuedFuture[Any]
+#: More than the record of a task takes without its arguments.
+_RECORD_BYTES_MAX: Final = 128
 
 
 class Sender:
     """It never waits: without credit, a flight stays as it is. The caller holds the lock of the pool."""
 
     def __init__(self, submitter: Submitter, queue: CallQueue[Call]) -> None:
-        self._submitter, self._queue = submitter, queue
+        self.submitter, self._queue = submitter, queue
         self.engine = submitter.engine
         self._ledger = self.engine.ledger
         self.calls = submitter.actor_calls()
@@ -40,6 +44,41 @@ class Sender:
         self.has_unsent = False
         #: Whether a future was ended here, for which the thread that drives the link may be waiting.
         self.has_settled = False
+
+    def send_all(self, flights: Sequence[Flight[Call]], fresh: Call | None) -> None:
+        """Submit the tasks of new flights. Those that go ahead to one member are submitted together."""
+        if not flights or not flights[-1].is_ahead:
+            for flight in flights:
+                self.send(flight, fresh)
+            return
+        for key, group in groupby(flights, _series_of):
+            series = list(group)
+            if key is None or not self._series(series, *key):
+                for flight in series:
+                    self.send(flight, fresh)
+
+    def _series(self, flights: Sequence[Flight[Call]], member: Any, form: Any) -> bool:
+        """Returns false, without any effect, if they have to be sent one by one."""
+        ledger, credit = self._ledger, self._ledger.credit
+        calls = [(flight.calls[0], flight.calls[0].arguments[0]) for flight in flights]
+        size = sum(len(data) for _, data in calls) + _RECORD_BYTES_MAX * len(calls)
+        credit.allows(size, ledger.sequence)
+        if (
+            ledger.has_failed or ledger.sequence + len(calls) > credit.granted_tasks
+            or credit.bytes_submitted + size > credit.granted_bytes
+        ):  # fmt: skip
+            return False
+        for flight in flights:
+            flight.task = flight.calls[0]
+        self.has_unsent = True
+        # The next step finds the flights that have no task.
+        with suppress(StaleNumber, ClusterError):
+            number = self.submitter.importable_number(form.function)
+            self.calls.submit_series(number, member.options(form), calls)
+        for call, _ in calls:
+            if call.waiter is not None:
+                call.waiter.sent(None)
+        return True
 
     def send(self, flight: Flight[Call], fresh: Call | None) -> None:
         """Submit its task. The caller of `fresh` is just submitting that, and will probably wait for it."""
@@ -81,7 +120,7 @@ class Sender:
         form, packed = first.kind, first.arguments
         if type(packed) is not Packed:
             parts = [call.arguments for call in calls]
-            packed = arguments.joined(form.method, parts, form.function is None, self._submitter.keep)
+            packed = arguments.joined(form.method, parts, form.function is None, self.submitter.keep)
         task: Call = QueuedFuture(self.engine, None, form, None, 0)
         task.flight, task.is_fixed = flight, first.is_fixed
         set_limits(task, form.limits)
@@ -99,7 +138,7 @@ class Sender:
 
     def _submit(self, task: Call, member: Any, packed: Packed, call: Call, is_shared: bool = False) -> bool:
         """Submit `task` with the options and the context of `call`. Returns false if there is no credit."""
-        ledger, form, submitter = self._ledger, call.kind, self._submitter
+        ledger, form, submitter = self._ledger, call.kind, self.submitter
         buffers: list[Any]
         data, buffers, dependencies = packed
         credit, size = ledger.credit, (packed.size if buffers else len(data)) + limits.FRAME_BYTES
@@ -139,7 +178,7 @@ class Sender:
 
     def not_run(self, call: Call) -> BaseException:
         """The error of a call that has no task when the session ends."""
-        error = self._submitter.refusal()
+        error = self.submitter.refusal()
         if not isinstance(error, SessionLost):
             return copy.copy(error)
         known = "it may have run" if call.may_have_run else "it waited in its pool, so it has not run"
@@ -180,6 +219,11 @@ class Sender:
         member.state, self.has_unsent = PROBED, True
         if (line := self._ledger.unanswered.get(probe.sequence)) is not None:
             line.watch()
+
+
+def _series_of(flight: Flight[Call]) -> tuple[Any, Any] | None:
+    call = flight.calls[0]
+    return (flight.member, call.kind) if flight.is_ahead and call.is_plain and call.pool is not None else None
 
 
 def finish(call: Call) -> None:
