@@ -356,6 +356,13 @@ ROWS: dict[str, list[Row]] = {
             "pools, and many calls",
             "Client.actor_pool*; TaskView.actor_pool*; ActorPool*; ActorMethod.map*",
             "Client.actorPool*; ActorPool*",
+            "`anyActor` is for Swift's bindings. Those of Python take the pool itself",
+        ),
+        Row("batching, and a bound on a pool's queue", "Serving*", "ServingOptions*"),
+        Row("the status of a pool", "ActorPool.status; PoolStatus*", "ActorPool.status; ActorPool.Status*"),
+        Row("a full pool", "PoolFull", "IsthmusError.refused", "Swift: with the code `.poolFull`"),
+        Row(
+            "calls that pass waiting ones", "UNORDERED", "ActorOptions.keepsOrder", "Python: `ordered=False`"
         ),
         Row(
             "finding and listing them",
