@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import contextlib
 import threading
+import time
 from collections import deque
 from collections.abc import Callable
 from typing import Any
 
 from ..._base.threaded import call_in_loop
 from ..._direct.answers import EPOLL
-from ..._direct.limits import CONNECTIONS_MAX
+from ..._direct.limits import CONNECTIONS_MAX, READ_SECONDS
 
 #: For `select.epoll`: input, reported once for each message. Only Linux has these names.
 _NEW_INPUT = 1 | 1 << 31
@@ -52,6 +53,8 @@ class LoopReader:
     def __init__(self, loop: Any, take: Callable[[Any], None], after: Callable[[], None]) -> None:
         self.loop, self._take, self._after = loop, take, after
         self.thread = threading.get_ident()
+        #: When the loop has last shown that it is not blocked.
+        self.seen_at = 0.0
         self._epoll: Any = None
         self._lines: dict[int, Any] = {}
         self._ended: deque[Any] = deque()
@@ -72,6 +75,7 @@ class LoopReader:
         return True
 
     def _read(self) -> None:
+        self.seen_at = time.monotonic()
         for descriptor, _ in self._epoll.poll(0, CONNECTIONS_MAX):
             if (line := self._lines.get(descriptor)) is not None:
                 self._take(line)
@@ -89,7 +93,7 @@ class LoopReader:
             call_in_loop(self.loop, self._wake_all)
 
     def _wake_all(self) -> None:
-        self._is_woken = False
+        self._is_woken, self.seen_at = False, time.monotonic()
         while self._ended:
             if not (woken := self._ended.popleft()).done():
                 woken.set_result(None)
@@ -117,7 +121,9 @@ class Awaiter:
     def sent(self, line: Any) -> bool:
         """See `Waiter`. If another thread has sent the task, the loop may be blocked."""
         reader = self._reader
-        return line is not None and reader.include(line) and threading.get_ident() == reader.thread
+        if line is None or not reader.include(line):
+            return False
+        return threading.get_ident() == reader.thread or time.monotonic() - reader.seen_at < READ_SECONDS
 
     def ended(self) -> None:
         """See `Waiter`."""
