@@ -141,6 +141,38 @@ def test_calls_pass_a_member_that_reloads(client, tmp_path):
         pool.ready(WAIT)
 
 
+def test_another_member_repeats_the_call_of_one_that_was_killed(client, tmp_path):
+    hold, gate = tmp_path / "hold", tmp_path / "gate"
+    with client.actor_pool(
+        Model, hold=hold, size=2, restarts=5, repeat_calls=True, serving=Serving()
+    ) as pool:
+        pool.ready(WAIT)
+        hold.touch()
+        try:
+            repeated = pool.submit("hold", gate)
+            os.kill(killed := began(gate), signal.SIGKILL)
+            gate.touch()
+            assert repeated.result(WAIT)[1] != killed
+        finally:
+            hold.unlink()
+
+
+def test_a_call_that_crashes_its_member_spares_the_other(client):
+    with client.actor_pool(Model, size=2, restarts=5, repeat_calls=True, serving=Serving()) as pool:
+        before = {actor.about().result(WAIT) for actor in pool.actors}
+        assert isinstance(pool.submit("run", os._exit, 1).exception(WAIT), isthmus.TaskLost)
+        assert len(before & {actor.about().result(WAIT) for actor in pool.actors}) == 1
+
+
+def test_a_call_of_a_member_follows_those_of_its_pool(client, tmp_path):
+    with client.actor_pool(Model, size=1) as pool:
+        pool.submit("hold", tmp_path / "gate")
+        pool.submit("inverse", [2])
+        seen = pool.actors[0].seen()
+        (tmp_path / "gate").touch()
+        assert seen.result(WAIT) == [[2]]
+
+
 @pytest.mark.parametrize("repeats", [False, True])
 def test_a_batch_whose_process_dies_is_repeated_singly_or_lost(client, tmp_path, repeats):
     serving = Serving({"each": 4})

@@ -21,6 +21,7 @@ from ..errors import ActorEnded, ClusterError, RemoteError, TaskRefused
 from . import limits
 from .creation import Recipe
 from .handle import Actor
+from .member_target import MemberTarget
 from .queueing.core import ENDED, READY
 from .queueing.front import Front
 from .queueing.members import Replica
@@ -86,6 +87,18 @@ class Membership:
     def members(self) -> Sequence[Replica]:
         """Those that get new calls."""
         return self.front.queue.members  # type: ignore[return-value]
+
+    def handle(self, member: Replica) -> Actor:
+        """See `ActorPool.actors`."""
+        if member.handle is None:
+            member.handle = Actor(member.target if self.serving else MemberTarget(member.target, self._send))
+        handle: Actor = member.handle
+        return handle
+
+    def _send(self) -> None:
+        front = self.front
+        if (front.queue.waiting or front.parked) and not front.ledger.has_failed:
+            front.flush()
 
     def ready(self, timeout: float | None) -> None:
         """See `ActorPool.ready`."""

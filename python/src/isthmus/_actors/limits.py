@@ -41,7 +41,7 @@ POOL_START_SECONDS: Final = 0.02
 POOL_ROUND_TRIP_SECONDS_MAX: Final = 0.5
 #: For so long after a member has started a call promptly, it is expected to do that again.
 POOL_PROMPT_SECONDS: Final = 0.1
-#: How often a pool asks the scheduler about a member that may be restarting, or that has not started.
+#: How often a pool asks the scheduler about a member that has not started.
 POOL_FIND_SECONDS: Final = 0.25
 #: A pool stays registered with its client for so long after its last call. Registering wakes a thread.
 POOL_IDLE_SECONDS: Final = 0.1
@@ -49,6 +49,8 @@ POOL_IDLE_SECONDS: Final = 0.1
 POOL_BATCH_SEARCH: Final = 8
 #: The calls of one batch. Its size is also limited by that of a payload.
 POOL_BATCH_SIZE_MAX: Final = 65_536
+#: Batches are for requests that somebody waits for.
+POOL_BATCH_WAIT_SECONDS_MAX: Final = 60.0
 #: A new member that other members keep from starting for so long never starts. One that is ending is faster.
 POOL_HELD_UP_SECONDS: Final = 1.0
 #: Only so many waiting calls keep their arguments in shared memory, because each needs a descriptor for that.

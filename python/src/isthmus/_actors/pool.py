@@ -49,14 +49,14 @@ class ActorPool:
     @property
     def actors(self) -> tuple[Actor, ...]:
         """The handles of its present members."""
-        return tuple(Actor(member.target) for member in self._membership.members)
+        return tuple(map(self._membership.handle, self._membership.members))
 
     def submit(self, method: str, /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Call the method with this name on one of the actors. Raises `PoolFull` if `max_waiting` calls wait.
 
         The call becomes a task when an actor takes it. Passing its future to another task sends it at once,
-        and so does reading its `task_id`; in a pool with `serving`, that is empty until the call is sent.
-        If the method takes batches, passing its future to another task waits for its value.
+        and so does reading its `task_id`. In a pool with `serving`, the first waits until the call has ended,
+        and the id is empty until it is sent.
         """
         return self._calls.submit(method, args, kwargs)
 

@@ -68,6 +68,7 @@ class PoolCalls:
             size = serving.batching.get(method, 0) if serving and is_batched else 0
             function = None if target.about.is_swift else target.function
             form = self._forms[key] = Form(method, client_and_options(target.view(method))[1], function, size)
+            form.pool_repeats = serving is not None and bool(form.options.idempotent)
         return form
 
     def submit(

@@ -35,8 +35,9 @@ class Serving:
         if self.max_waiting is not None:
             check_integer("max_waiting", self.max_waiting, 0)
         seconds = checked_seconds("batch_wait", self.batch_wait)
-        if not 0 <= seconds < float("inf"):
-            raise ValueError(f"batch_wait is a finite time of at least 0 seconds, not {self.batch_wait!r}")
+        if not 0 <= seconds <= limits.POOL_BATCH_WAIT_SECONDS_MAX:
+            most = limits.POOL_BATCH_WAIT_SECONDS_MAX
+            raise ValueError(f"batch_wait is from 0 to {most:g} seconds, not {self.batch_wait!r}")
         if not isinstance(self.split_failed_batches, bool):
             raise TypeError(f"split_failed_batches is True or False, not {self.split_failed_batches!r}")
         object.__setattr__(self, "batching", dict(self.batching))

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from ..._ledger import is_unfetched
 from .core import ENDED, PROBED, UNKNOWN, CallQueue, Flight
-from .futures import BatchedFuture
+from .futures import BLAMELESS, SUSPECT, BatchedFuture
 from .members import Replica
 from .sending import Call, Sender, finish
 
@@ -43,7 +43,7 @@ class Endings:
             elif task.done():
                 ran = task.run_seconds()
                 if task is not flight.calls[0]:
-                    self._batch_ended(flight, now)
+                    self._batch_ended(flight)
                 else:
                     finish(task)
                 if ran is not None:
@@ -53,7 +53,7 @@ class Endings:
         if last is not None:
             queue.ended(last, now, total / count)
         for flight in reversed(returned):
-            self._returned(flight)
+            self._returned(flight, now)
         return bool(returned)
 
     def _failed(self, flight: Flight[Call], now: float) -> None:
@@ -69,16 +69,29 @@ class Endings:
         )
         self._queue.drop(flight, is_suspect=bool(flight.task.sequence) and not is_harmless)
 
-    def _returned(self, flight: Flight[Any]) -> None:
+    def _returned(self, flight: Flight[Any], now: float) -> None:
         calls = self._still_wanted(flight)
         status, reason = flight.returned or ("", "")
-        for call in calls:
-            call.may_have_run |= status == "lost" and reason == "clientRequest"
         if reason == "dependencyFailed":
             flight.member.state = ENDED
-        self._queue.put_back(calls)
+        waiting = []
+        for call in calls:
+            call.may_have_run |= status == "lost"
+            is_suspect = reason == SUSPECT or (reason == BLAMELESS and (call.losses or flight.has_begun))
+            # Neighbours in a batch are not to blame for what only one of them may have done.
+            if reason in (SUSPECT, BLAMELESS) and not (is_suspect and len(flight.calls) > 1):
+                call.losses += 1
+            if is_suspect:
+                # It must not reach another member.
+                alone = self._queue.assign(flight.member, (call,), now, True)
+                alone.has_begun = True
+                self._sender.send(alone, None)
+            else:
+                waiting.append(call)
+        self._queue.put_back(waiting)
         self._queue.drop(flight, is_suspect=True)
-        flight.task.flight = None
+        if flight.task.flight is flight:
+            flight.task.flight = None
 
     def _still_wanted(self, flight: Flight[Any]) -> list[Any]:
         """The calls that have not ended, parted from their task."""
@@ -88,7 +101,7 @@ class Endings:
                 call.sequence, call.batch = 0, None
         return calls
 
-    def _batch_ended(self, flight: Flight[Any], now: float) -> None:
+    def _batch_ended(self, flight: Flight[Any]) -> None:
         task = flight.task
         task.flight = None
         if is_unfetched(task):
@@ -100,12 +113,6 @@ class Endings:
             self._deliver(flight)
         elif self._splits and (outcome.status == "exception" or outcome.reason == "limitExceeded"):
             self._queue.split(self._again(flight))
-        elif outcome.status == "lost" and outcome.reason != "clientRequest" and task.kind.options.idempotent:
-            # Any of them may be the cause, so they must not reach another member.
-            for call in self._again(flight):
-                alone = self._queue.assign(flight.member, (call,), now, True)
-                alone.has_begun = True
-                self._sender.send(alone, None)
         else:
             self._deliver(flight)
 

@@ -292,6 +292,11 @@ class Front(Dispatcher):
         for call in reversed(calls):
             self.engine.wait_for(call, None)
 
+    def flush(self) -> None:
+        """See `lead.Tended`. The calls of a pool with `serving` keep their places."""
+        if not self.is_serving:
+            super().flush()
+
     def put(self, value: object) -> Future[Any]:
         """See `futures.Pool`."""
         return put(self.submitter, value, DEFAULTS)

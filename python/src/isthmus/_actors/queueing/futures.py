@@ -26,6 +26,10 @@ T = TypeVar("T")
 _unpack_ran: Final = Struct("<28xI").unpack_from
 #: What the scheduler says about a call that has certainly not begun when its actor has ended.
 _NOT_RUN: Final = " was not run: the actor "
+#: Whether a lost call may be why its member has died. It is not if somebody else has killed the process.
+SUSPECT, BLAMELESS = "suspect", "blameless"
+#: As often as the scheduler repeats a task whose executor has died.
+_LOSSES_MAX: Final = 2
 
 
 class Waiter(Protocol):
@@ -94,6 +98,8 @@ class QueuedFuture(Future[T]):
     cell = -1
     #: Whether an earlier task may have run it.
     may_have_run = False
+    #: How often the pool has repeated it because its member had died.
+    losses = 0
 
     def __init__(self, engine: Engine, pool: Pool | None, kind: Form, arguments: Any, now: float) -> None:
         # As in `Future`, whose constructor would cost another call.
@@ -140,6 +146,9 @@ class QueuedFuture(Future[T]):
         """See `Future`."""
         pool = self.pool
         if pool is not None and self._owner is client:
+            # In a pool with `serving`, it may still be repeated as another task.
+            if pool.is_serving and not self.done():
+                self._wait(None)
             pool.fix(self)
         return super().sequence_in(client)
 
@@ -203,7 +212,9 @@ class QueuedFuture(Future[T]):
         if self.is_fixed or flight is None or sequence in ledger.unanswered:
             return False
         status, reason = wire.STATUSES[head.status], wire.REASONS[head.reason]
-        if reason == "dependencyFailed":
+        if loss := self._loss(status, reason, head.detail):
+            status, reason = "lost", loss
+        elif reason == "dependencyFailed":
             if flight.has_begun or not head.detail.startswith(f"task {super().task_id}{_NOT_RUN}"):
                 return False
         elif not flight.is_asked or reason != "clientRequest":
@@ -219,11 +230,18 @@ class QueuedFuture(Future[T]):
         del ledger.table[sequence]
         return True
 
-    def await_answer(self) -> None:
-        """The scheduler is asked for a task that has begun. It refuses by reporting the start again."""
-        with outcome_lock:
-            if self._state == RUNNING:
-                self._state = PENDING
+    def _loss(self, status: str, reason: str, detail: str) -> str:
+        """`SUSPECT` or `BLAMELESS` if the pool has to repeat its calls; otherwise empty."""
+        calls, kind = self.flight.calls, self.kind
+        if not kind.pool_repeats or (
+            len(calls) == 1 and (kind.options.retries or calls[0].losses >= _LOSSES_MAX)
+        ):
+            return ""
+        if reason == "memoryLimit" or (reason == "executorCrashed" and "(SIGKILL" not in detail):
+            return SUSPECT
+        is_lost = status == "lost" and reason in ("executorCrashed", "workerLost", "notIdempotent")
+        is_last = reason == "dependencyFailed" and detail.startswith(f"task {super().task_id} may have begun")
+        return BLAMELESS if is_lost or is_last else ""
 
     def let_go(self) -> float | None:
         """If this single call has a small value, do what `finish` does, and return `run_seconds`."""

@@ -26,6 +26,8 @@ class Form(Kind):
         self.method, self.options, self.function, self.role = method, options, function, options.role
         self.deadline, self.limits = options.deadline, options.time_limits
         self.is_plain = function is not None and not self.is_stream
+        #: Whether the pool repeats a lost call, which may then go to another member. The scheduler must not.
+        self.pool_repeats = False
 
     def __repr__(self) -> str:
         return str(self.options.name)
@@ -46,9 +48,8 @@ class Replica(Member[Any]):
         self.was_ready = False
         #: Whether it has left the pool, and only finishes its calls.
         self.is_leaving = False
-        #: The open question to the scheduler about its restart, and when the last one was asked.
-        self.question: Any = None
-        self.asked_at = 0.0
+        #: Its handle in `ActorPool.actors`, once that was asked for.
+        self.handle: Any = None
         self._options: dict[tuple[Form, bool], OptionSet] = {}
 
     def options(self, form: Form, is_shared: bool = False) -> OptionSet:
@@ -56,7 +57,7 @@ class Replica(Member[Any]):
         found = self._options.get((form, is_shared))
         if found is None:
             options = replace(form.options, role=form.role._replace(callee=self.target.id))
-            if is_shared:
+            if is_shared or (form.pool_repeats and not options.retries):
                 options = replace(options, idempotent=False, retries=None)
             if len(self._options) >= limits.METHOD_VIEWS_MAX:
                 self._options.clear()
