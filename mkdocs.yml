@@ -76,6 +76,7 @@ nav:
       - guides/graphs.md
       - guides/resources.md
       - guides/actors.md
+      - guides/serving.md
       - guides/streams.md
       - guides/commands.md
       - guides/tracing.md

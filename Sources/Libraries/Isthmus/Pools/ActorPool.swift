@@ -129,14 +129,14 @@ public struct ActorPool: Sendable {
     /// - Throws: the error of a constructor, or why an actor has ended; `CancellationError`.
     public func ready() async throws { try await members.ready() }
 
-    /// Adds actors and waits until they are ready, or removes some and waits until their calls and streams
-    /// have ended. Actors that have ended are replaced.
+    /// Adds actors and waits until they are ready, or removes some as `replace` does. Actors that have ended
+    /// are replaced.
     ///
     /// - Throws: what `replace` throws. The pool then stays as it was.
     public func resize(to size: Int) async throws { try await members.resize(to: size) }
 
     /// Starts new actors beside the present ones, and gives them the calls as soon as all are ready. Returns
-    /// when the calls and streams of the former ones have ended.
+    /// when the calls of the former ones have ended. One that has a stream ends after it.
     ///
     /// If `pythonModules` or the `workingDirectory` have changed, this first calls `Client.restartExecutors`.
     ///

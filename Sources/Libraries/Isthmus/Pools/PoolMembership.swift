@@ -201,11 +201,20 @@ final class PoolMembership: Sendable {
         try Task.checkCancellation()
     }
 
+    /// It does not wait for streams, because the caller may be the one who reads them.
     private func retire(_ replica: Replica) async {
-        while let change = dispatcher.state.withLock({ replica.load > 0 ? $0.nextChange() : nil }) {
+        await wait { replica.load == replica.longTasks }
+        guard dispatcher.state.withLock({ _ in replica.load > 0 }) else { return await remove([replica]) }
+        Task.detached { [self] in
+            await wait { replica.load == 0 }
+            await remove([replica])
+        }
+    }
+
+    private func wait(until isOver: () -> Bool) async {
+        while let change = dispatcher.state.withLock({ isOver() ? nil : $0.nextChange() }) {
             await change.wait()
         }
-        await remove([replica])
     }
 
     // MARK: Ending

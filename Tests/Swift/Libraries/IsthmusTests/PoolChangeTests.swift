@@ -110,6 +110,13 @@ import Testing
         #expect(try await running.value == "v1")
         #expect(try await old.status() == nil)
 
+        var tokens = try await pool.stream("tokens", "later", as: Int.self).makeAsyncIterator()
+        let (first, streaming) = (try await tokens.next(), pool.actors[0])
+        try await pool.replace(with: PoolModel.constructor, model.folder, "v2")
+        model.create("later")
+        #expect(try await tokens.next() == first)
+        try await eventually("it ends after its stream") { try await streaming.status() == nil }
+
         try await pool.resize(to: 3)
         try await pool.actors[0].kill()
         for _ in 0..<6 { #expect(try await pool.call("which").value == "v2") }
