@@ -112,7 +112,9 @@ extension ClusterMonitor {
                 task: row(told.task), summary: told.summary, details: told.details,
                 dependencies: told.dependencies.prefix(Limits.controlPageDefault).map(\.description),
                 parent: told.parent?.description, output: output)
-        } catch ControlError.unknownTask {
+        } catch {
+            // A pattern after `catch` crashes Swift 6.3.1 here.
+            guard case .unknownTask = error else { throw error }
             return nil
         }
     }
