@@ -71,7 +71,7 @@ def test_they_show_the_cluster_and_a_running_task(server, run, tmp_path):
     status = run("status", "--json")
     assert (status["pid"], status["slots"], status["clients"]) == (server.cluster, 2, 1)
     assert "isthmus_" in run("status", "--metrics")
-    assert sorted(node["kind"] for node in run("nodes", "--json")["nodes"]) == ["client", "worker"]
+    assert f" {server.process.pid} " in run("nodes")
     (actor,) = run("actors", "--json")["actors"]
     assert (actor["type"], actor["restarts"]) == ("count", 0)
     assert "notes" in run("queues")
@@ -97,7 +97,7 @@ def test_they_show_the_cluster_and_a_running_task(server, run, tmp_path):
 
 
 def test_the_others_say_why_they_cannot_work(server, run):
-    worker = next(node["id"] for node in run("nodes", "--json")["nodes"] if node["kind"] == "worker")
+    worker = run("actors", "--json")["actors"][0]["worker"]
     for words in (["top"], ["alerts"], ["drain", worker]):
         assert "the cluster of IsthmusEmbedded does not have this command" in run(*words, status=1)
     assert server.ask("python 1") == "ok 1"
@@ -168,6 +168,6 @@ def test_the_command_reads_stored_responses(run, variables):
         assert run("status", "--json", "--control", path)["slots"] == 2
         for words in (["tasks"], ["actors"], ["explain", "1-1"]):
             assert "count" in run(*words, "--control", path)
-        assert "worker" in run("nodes", "--control", path)
+        assert "connected" in run("nodes", "--control", path)
         assert "brewing" in run("output", "1-1", "--control", path)
         listener.shutdown(socket.SHUT_RDWR)
