@@ -18,7 +18,6 @@ extension Limits {
 final class PoolDispatcher: Sendable {
     struct State {
         var queue: PoolQueue
-        var kinds: [String: CallKind] = [:]
         /// While its actors are being killed, none of them gets a call.
         var isPaused = false
         /// When the loop looks at the pool. Until it has found it idle, the session keeps the pool alive.
@@ -28,7 +27,17 @@ final class PoolDispatcher: Sendable {
         var change: Promise<Void>?
     }
 
+    /// A new task, and who may read its direct answer.
+    struct Sent {
+        let task: TaskID
+        let unwritten: DirectMessage?
+        let reader: Waiter<TaskID?>?
+        /// Whether this thread is making its call, and will probably wait for it.
+        let hasCaller: Bool
+    }
+
     struct Effects {
+        var sent: [Sent] = []
         var ends: [(call: PooledCall, end: TaskEnd)] = []
         var change: Promise<Void>?
     }
@@ -36,6 +45,8 @@ final class PoolDispatcher: Sendable {
     let lease: SessionLease
     let serving: ServingOptions?
     let state: Mutex<State>
+    /// By their methods. They have a lock of their own, because every call begins here.
+    let kinds = Mutex<[String: CallKind]>([:])
     /// Nil if the process has no backend for metrics.
     let metrics: PoolMetrics?
 
@@ -56,6 +67,12 @@ final class PoolDispatcher: Sendable {
             let result = try body(&state, &effects, now)
             dispatch(&state, &effects, now)
             return result
+        }
+        for sent in effects.sent {
+            if let message = sent.unwritten { session.write(message) }
+            let isShort = sent.unwritten?.isShort == true
+            let isRead = sent.reader?.give(isShort ? sent.task : nil) == true && isShort || sent.hasCaller
+            if sent.unwritten != nil, !isRead { session.watchDirectAnswer(to: sent.task) }
         }
         for (call, end) in effects.ends {
             metrics?.ended(after: MonotonicClock.now - call.since)
@@ -92,17 +109,17 @@ final class PoolDispatcher: Sendable {
     // MARK: New calls
 
     func kind(of method: String, _ options: TaskOptions) throws(IsthmusError) -> CallKind {
-        try state.withLock { state throws(IsthmusError) in
-            if let known = state.kinds[method], known.options == options { return known }
+        try kinds.withLock { kinds throws(IsthmusError) in
+            if let known = kinds[method], known.options == options { return known }
             let size = serving?.batching[method]
             guard size == nil || options.result == .neutral else {
                 throw .invalidOptions("the pool splits the value of \(method), so its result is neutral")
             }
-            let submission = try state.queue.members[0].actor.submission(of: method, options)
+            let submission = try anyMember.submission(of: method, options)
             let call = try CheckedCall(submission.function, submission.options)
-            if state.kinds.count >= Limits.poolMethodsKeptMax { state.kinds = [:] }
+            if kinds.count >= Limits.poolMethodsKeptMax { kinds = [:] }
             let kind = CallKind(method, options, call, batchSize: size)
-            state.kinds[method] = kind
+            kinds[method] = kind
             return kind
         }
     }
@@ -156,11 +173,12 @@ final class PoolDispatcher: Sendable {
         } else {
             state.queue.append(call)
         }
+        if call.kind.batchSize != nil { state.queue.expected.arrived(now: now) }
         state.firstDeadline = min(state.firstDeadline, call.deadline)
         dispatch(&state, &effects, now, for: call)
         // The callers of the running tasks may never wait for them.
         if call.isQueued, state.queue.queuedCount == 1 {
-            for task in state.queue.tasks.values where task.isDirect {
+            for task in state.queue.tasks.values where task.isDirect && task.hasCaller {
                 session.watchDirectAnswer(to: task.handle.entry.id)
             }
         }
@@ -197,8 +215,7 @@ final class PoolDispatcher: Sendable {
                 due = until
                 break sending
             case .send(let calls, let replica):
-                guard let task = send(calls, to: replica, &state, &effects, now) else { continue }
-                if task.isDirect, calls[0] !== caller { session.watchDirectAnswer(to: task.handle.entry.id) }
+                send(calls, to: replica, caller: caller, &state, &effects, now)
             }
         }
         metrics?.waitingCalls.record(state.queue.waitingCount)
@@ -211,30 +228,34 @@ final class PoolDispatcher: Sendable {
 
     /// Submits calls that are in no queue.
     /// - Parameter isSuspect: whether the call may have crashed the actor. It is then repeated only there.
-    @discardableResult func send(
-        _ calls: [PooledCall], to replica: Replica, isSuspect: Bool = false, _ state: inout State,
+    func send(
+        _ calls: [PooledCall], to replica: Replica, isSuspect: Bool = false, caller: PooledCall? = nil,
+        _ state: inout State,
         _ effects: inout Effects, _ now: Instant
-    ) -> PoolTask? {
+    ) {
         guard let request = calls[0].request else { preconditionFailure("a call that is over is not sent") }
         let kind = calls[0].kind
         do throws(IsthmusError) {
             let checked = try replica.call(of: kind, poolRepeats: serving != nil)
-            let (entry, isDirect) = try session.post(
+            let (entry, unwritten) = try session.post(
                 forPool: checked, try Self.encoding(of: calls, request), after: request.envelope,
                 request.dependencies
             ) { [weak self] entry, end in self?.ended(entry, end) }
             let handle = TaskHandle(entry: entry, session: session, lease: lease)
-            let task = PoolTask(handle, replica, calls, isDirect: isDirect, now: now)
-            task.isFixed = isSuspect
+            let task = PoolTask(handle, replica, calls, isDirect: unwritten != nil, now: now)
+            (task.isFixed, task.hasCaller) = (isSuspect, calls[0] === caller)
             for call in calls { call.place = .sent(task) }
             state.queue.tasks[ObjectIdentifier(entry)] = task
             replica.load += 1
             if calls[0].isStream { replica.longTasks += 1 }
             if kind.batchSize != nil { metrics?.batchSize.record(task.calls.reduce(0) { $0 + $1.rows }) }
-            return task
+            kind.isShort.store(unwritten?.isShort == true, ordering: .relaxed)
+            effects.sent.append(
+                Sent(
+                    task: entry.id, unwritten: unwritten, reader: calls[0].reader.take(),
+                    hasCaller: calls[0] === caller))
         } catch {
             for call in calls { finish(call, .failed(error.notRun), &state, &effects) }
-            return nil
         }
     }
 
@@ -274,6 +295,7 @@ final class PoolDispatcher: Sendable {
         state.queue.remove(call)
         (call.place, call.request, call.loss) = (.over, nil, nil)
         effects.ends.append((call, end))
+        call.reader.take()?.give(nil)
     }
 
     /// Makes a task of each waiting call, unless the pool has `serving`. Programs may rely on the scheduler's

@@ -22,6 +22,9 @@ extension PoolDispatcher {
                 return nil
             }
             replica.learn(from: task, first.kind, ran: outcome.ran, now: now)
+            if first.kind.batchSize != nil {
+                state.queue.expected.answered(callers: calls.count, ran: outcome.ran, now: now)
+            }
             if first.kind.batchSize != nil || first.isOfMap && outcome.isLeft {
                 for call in calls { call.place = .fetching }
                 return calls.isEmpty ? nil : task

@@ -187,9 +187,9 @@ final class PoolMembership: Sendable {
             let leaving = state.queue.members.filter { old in !members.contains { $0 === old } }
             for replica in leaving { replica.role = .leaving }
             for replica in members { replica.role = .member }
-            state.kinds = [:]
             return leaving
         }
+        dispatcher.kinds.withLock { $0 = [:] }
         let left = Promise<Void>()
         Task.detached { [self] in
             await withDiscardingTaskGroup { group in

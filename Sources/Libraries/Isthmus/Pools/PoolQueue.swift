@@ -27,6 +27,7 @@ struct PoolQueue {
     private var again: [PooledCall] = []
     private var fresh: ArraySlice<PooledCall> = []
     private(set) var queuedCount = 0
+    var expected = ExpectedCalls()
     /// Equally busy actors take turns. Each process begins with another one.
     private var turn = Int.random(in: 0..<Limits.poolSizeMax)
 
@@ -131,7 +132,14 @@ struct PoolQueue {
         guard let replica = free ?? (hasLivingMember ? nil : leastBusy()) else {
             return .wait(until: .distantFuture)
         }
-        let (calls, hasRoom) = batch(beginningWith: first)
+        var most = first.companyMax
+        if let size = first.kind.batchSize, most == .max, serving?.batchWait == .zero, free != nil {
+            // Free actors get equal parts, because a model may take twice as long for twice as much.
+            let (total, actors) = (queuedCount + expected.awaited(now: now), replicas.count(where: isFree))
+            most = (total + actors - 1) / actors
+            if queuedCount < min(most, size) { return .wait(until: expected.until) }
+        }
+        let (calls, hasRoom) = batch(beginningWith: first, of: most)
         if hasRoom, let wait = serving?.batchWait, now < first.since + Interval(wait) {
             return .wait(until: first.since + Interval(wait))
         }
@@ -139,11 +147,12 @@ struct PoolQueue {
         return .send(calls, to: replica)
     }
 
-    private func batch(beginningWith first: PooledCall) -> (calls: [PooledCall], hasRoom: Bool) {
+    private func batch(beginningWith first: PooledCall, of most: Int) -> (calls: [PooledCall], hasRoom: Bool)
+    {
         guard let size = first.kind.batchSize, let shape = first.request?.rows else {
             return ([first], false)
         }
-        var (calls, rows, bytes, company) = ([first], first.rowCount, first.bytes, first.companyMax)
+        var (calls, rows, bytes, company) = ([first], first.rowCount, first.bytes, most)
         var (seen, misses) = (Set([ObjectIdentifier(first)]), 0)
         for call in [again.reversed()[...], fresh].joined() where call.isQueued {
             if rows >= size || calls.count >= company || misses >= Limits.batchSearchMax { break }

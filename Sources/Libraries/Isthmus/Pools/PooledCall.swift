@@ -11,6 +11,8 @@ final class CallKind: Sendable {
     let call: CheckedCall
     /// Nil if the method takes no batches.
     let batchSize: Int?
+    /// Whether its last call was direct, and went to an actor that answers within a moment.
+    let isShort = Atomic(false)
 
     init(_ method: String, _ options: TaskOptions, _ call: CheckedCall, batchSize: Int?) {
         (self.method, self.options, self.call, self.batchSize) = (method, options, call, batchSize)
@@ -62,6 +64,8 @@ final class PooledCall: @unchecked Sendable {
     /// The most calls of a batch that it may be part of.
     var companyMax = Int.max
     var isCancelled = false
+    /// Its caller, if that waits for the chance to read a direct answer itself.
+    var reader: Waiter<TaskID?>?
     /// The outcome of the task in which its actor has died, if it is being repeated after that.
     var loss: ReceivedOutcome?
     var losses = 0
@@ -107,6 +111,8 @@ final class PoolTask: @unchecked Sendable {
     /// Whether it has to stay with its actor: others know its id, or it may crash an actor.
     var isFixed = false
     var hasStarted = false
+    /// Whether it was sent while its call was being made.
+    var hasCaller = false
     var isRecalled = false
 
     init(_ handle: TaskHandle, _ replica: Replica, _ calls: [PooledCall], isDirect: Bool, now: Instant) {
@@ -122,6 +128,26 @@ struct PoolTicket: Sendable {
     let call: PooledCall
     /// Its task, if an actor has taken it at once. The caller can then read a direct answer itself.
     let firstTask: TaskID?
+
+    /// The task whose direct answer the caller should read itself, so that the loop need not wake for it.
+    nonisolated(nonsending) func taskToRead() async -> TaskID? {
+        guard firstTask == nil, call.kind.isShort.load(ordering: .relaxed), TaskContext.current == nil
+        else {
+            return firstTask
+        }
+        let reader = Waiter<TaskID?>()
+        let waits = pool.state.withLock { _ in
+            guard call.isQueued, call.reader == nil else { return false }
+            call.reader = reader
+            return true
+        }
+        guard waits else { return nil }
+        return await withTaskCancellationHandler {
+            await reader.value
+        } onCancel: {
+            reader.give(nil)
+        }
+    }
 }
 
 extension Interval {

@@ -38,7 +38,7 @@ extension ClientSession {
     func post(
         forPool call: CheckedCall, _ arguments: NeutralEncoding, after envelope: [UInt8],
         _ dependencies: [TaskHandle], _ observer: @escaping TaskEntry.Observer
-    ) throws(IsthmusError) -> (entry: TaskEntry, isDirect: Bool) {
+    ) throws(IsthmusError) -> (entry: TaskEntry, unwritten: DirectMessage?) {
         let counted = min(envelope.count + arguments.count, Limits.countedPayloadBytesMax)
         state.withLock { $0.credit.overdraw(counted) }
         return try post(

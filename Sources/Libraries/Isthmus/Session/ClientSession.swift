@@ -208,8 +208,8 @@ final class ClientSession: Sendable {
         _ call: CheckedCall, _ arguments: OutgoingPayload, counted: Int, _ dependencies: [TaskID],
         isValue: Bool, parent: AttemptID? = TaskContext.current?.attemptID,
         observer: TaskEntry.Observer? = nil
-    ) throws(IsthmusError) -> (entry: TaskEntry, isDirect: Bool) {
-        var isDirect = false
+    ) throws(IsthmusError) -> (entry: TaskEntry, unwritten: DirectMessage?) {
+        var (isDirect, unwritten) = (false, DirectMessage?.none)
         let (entry, mustWake) = try state.withLock { state throws(IsthmusError) -> (TaskEntry, Bool) in
             do throws(IsthmusError) {
                 if case .over(let error) = state.phase { throw error }
@@ -238,7 +238,12 @@ final class ClientSession: Sendable {
                     kind: call.function.kind, parent: parent?.task, dependencies: place.needs,
                     arguments: arguments, isValue: isValue)
                 if case .call(let actor) = call.options.role {
-                    isDirect = state.route(&task, to: actor, isStream: call.options.isStream)
+                    let isDeferred = observer != nil && !call.options.isProbe
+                    isDirect = state.route(
+                        &task, to: actor, isStream: call.options.isStream, isDeferred: isDeferred)
+                    if isDirect, isDeferred {
+                        unwritten = state.entries[sequence]?.connection.map(DirectMessage.init)
+                    }
                 }
                 if case .host = call.options.role { state.direct.lastActor = sequence }
                 state.outbox.append(.submit(task))
@@ -250,7 +255,7 @@ final class ClientSession: Sendable {
         }
         if mustWake { wake.signal() }
         if let parent { handOver(upTo: entry.id, atEndOf: parent) }
-        return (entry, isDirect)
+        return (entry, unwritten)
     }
 
     /// - Parameter running: whether to cancel the task even if it is already running.

@@ -17,6 +17,19 @@ extension Limits {
     fileprivate static let directLoopReportDelay = Interval.milliseconds(25)
 }
 
+/// A direct call that is still to be written.
+struct DirectMessage: Sendable {
+    let connection: DirectConnection
+    let bytes: [UInt8]
+    /// Whether the actor's last call was so short that a caller should keep its thread for the answer.
+    let isShort: Bool
+
+    init(_ connection: DirectConnection) {
+        (self.connection, bytes) = (connection, connection.message)
+        isShort = connection.lastRan < Limits.directWaitMax
+    }
+}
+
 struct DirectCalls: ~Copyable {
     fileprivate struct Callee {
         var lastCall: UInt64 = 0
@@ -66,7 +79,7 @@ struct DirectCalls: ~Copyable {
 
 extension ClientSession.State {
     /// Sends a call to the executor of its actor if that is possible, and sets the flags of its submission.
-    mutating func route(_ task: inout Submitted, to actor: String, isStream: Bool) -> Bool {
+    mutating func route(_ task: inout Submitted, to actor: String, isStream: Bool, isDeferred: Bool) -> Bool {
         if direct.callees.count > 2 * direct.calleesAtLastSweep + 8 {
             direct.callees = direct.callees.filter { $1.connection != nil || entries[$1.lastCall] != nil }
             direct.calleesAtLastSweep = direct.callees.count
@@ -77,7 +90,7 @@ extension ClientSession.State {
         {
             // The actor may also look for the effect of an earlier call of a service.
             if accepted >= direct.lastActor, !calls.hasUnconfirmedChanges,
-                before.connection?.send(task, bytes) == true
+                before.connection?.send(task, bytes, isDeferred: isDeferred) == true
             {
                 task.directFlags = Submission.isDirect
                 direct.unreported += 1
@@ -164,6 +177,16 @@ extension ClientSession {
         if mustWake { wake.signal() }
         if mustYield { await Task.yield() }
         return outcome
+    }
+
+    func write(_ direct: DirectMessage) {
+        if direct.connection.socket.send(direct.bytes) { return }
+        state.withLock { state in
+            direct.connection.wasNotSent = true
+            // The end of the connection is the answer.
+            direct.connection.socket.endInput()
+            state.direct.setReader(.loop, of: direct.connection)
+        }
     }
 
     /// Lets the loop read the answer as soon as it comes, for a caller that polls.

@@ -28,6 +28,8 @@ final class DirectConnection: @unchecked Sendable {
     /// Whether all earlier calls of this client have started.
     var isAllowed = false
     var isClosed = false
+    /// Whether the message of `call` could not be written.
+    var wasNotSent = false
     private(set) var lastRan = Interval.zero
     private let worker: SessionID
     /// By the numbers of function and options.
@@ -48,7 +50,9 @@ final class DirectConnection: @unchecked Sendable {
     }
 
     /// Returns false if the call has to go through the scheduler.
-    func send(_ task: Submitted, _ arguments: [UInt8]) -> Bool {
+    /// - Parameter isDeferred: whether the caller writes `message` itself, once it holds no lock. The executor
+    ///   that it wakes often takes the processor at once, and other callers would wait for that lock.
+    func send(_ task: Submitted, _ arguments: [UInt8], isDeferred: Bool) -> Bool {
         guard isAllowed, call == nil,
             var assignment = offers[UInt64(task.function) << 32 | UInt64(task.options)]
         else { return false }
@@ -59,11 +63,13 @@ final class DirectConnection: @unchecked Sendable {
         writer.assignmentHead(assignment)
         writer.inlinePayload(.neutral, arguments)
         writer.endRecord(body)
-        guard socket.send(writer.bytes) else { return false }
+        guard isDeferred || socket.send(writer.bytes) else { return false }
         call = Call(assignment: assignment, sentAt: MonotonicClock.now)
         wasAwaited = false
         return true
     }
+
+    var message: [UInt8] { writer.bytes }
 
     /// Another call goes through the scheduler, where it waits for the answer to the present one.
     func hurry() {
@@ -84,7 +90,8 @@ final class DirectConnection: @unchecked Sendable {
             return answer
         }
         return .end(
-            record: DirectEnd(call.assignment, worker: worker, mayHaveBegun: true).record, isBroken: true)
+            record: DirectEnd(call.assignment, worker: worker, mayHaveBegun: !wasNotSent).record,
+            isBroken: true)
     }
 
     private func decode(_ record: [UInt8]) throws(WireError) -> Answer {

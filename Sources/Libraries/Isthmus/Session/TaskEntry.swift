@@ -202,7 +202,8 @@ final class TaskHandle: Sendable {
     /// The end of a direct call whose answer comes within a moment; otherwise nil.
     nonisolated(nonsending) func directValue() async -> TaskEnd? {
         if let ticket {
-            guard let task = ticket.firstTask, await session.awaitDirectAnswer(to: task) != nil else {
+            guard let task = await ticket.taskToRead(), await session.awaitDirectAnswer(to: task) != nil
+            else {
                 return nil
             }
             return entry.value

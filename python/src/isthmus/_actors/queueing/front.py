@@ -42,6 +42,7 @@ from .waiters import Awaiter, LoopReader, Sleeper
 _monotonic = time.monotonic
 _dumps = pickle.dumps
 _are_plain = arguments.PLAIN.issuperset
+_PLAIN_OR_BYTES: Final = arguments.PLAIN | {bytes}
 #: Contains "ps1" in interactive sessions; see `interrupts.is_interactive`.
 _system: Final = vars(sys)
 #: While calls pile up, every so many take a step, which may find the backlog large enough to send ahead.
@@ -76,7 +77,7 @@ class Front(Dispatcher):
             self._check(is_bulk)
         packed: Any = None
         try:
-            if form.is_plain and not kwargs and _are_plain(map(type, args)):
+            if form.is_plain and not kwargs and (_are_plain(map(type, args)) or _are_small(args)):
                 packed = _dumps((args, kwargs), PROTOCOL), (), ()
             if packed is None or len(packed[0]) >= client_limits.INLINE_BYTES_MAX:
                 keep = self.submitter.keep if len(waiting) < limits.POOL_SEGMENTS_MAX else bytes
@@ -399,6 +400,15 @@ class Front(Dispatcher):
         readers, self._readers = self._readers, {}
         for reader in readers.values():
             reader.close()
+
+
+def _are_small(args: tuple[Any, ...]) -> bool:
+    """Whether they are plain values and short bytes. Long bytes are sent without a copy."""
+    for value in args:
+        kind = type(value)
+        if kind not in _PLAIN_OR_BYTES or (kind is bytes and len(value) >= client_limits.INLINE_BYTES_MAX):
+            return False
+    return True
 
 
 class _Inputs:
