@@ -69,7 +69,7 @@ def test_calls_run_in_order_and_take_futures(client):
 @pytest.mark.parametrize("concurrency", [1, 4])
 def test_an_actor_survives_bad_calls(client, concurrency, tmp_path):
     with client.actor(swift("Counter"), 7, concurrency=concurrency) as counter:
-        assert 'no method "subtract"; it has: add, crash' in str(counter.subtract(1).exception(60))
+        assert 'no method "subtract"; it has: add, addEach, crash' in str(counter.subtract(1).exception(60))
         assert "Counter.add takes 1 arguments, 0 were given" in str(counter.add().exception(60))
         assert "argument 1 of Counter.add is not a Int" in str(counter.add("x").exception(60))
         assert "oh no" in str(counter.fail("oh no").exception(60))

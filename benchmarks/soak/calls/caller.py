@@ -65,9 +65,9 @@ def watch_returned_calls() -> set[isthmus.Future[Any]]:
     calls: set[isthmus.Future[Any]] = set()
     returned = Endings._returned
 
-    def noting(endings: Endings, flight: Any) -> None:
+    def noting(endings: Endings, flight: Any, now: float) -> None:
         calls.update(flight.calls)
-        returned(endings, flight)
+        returned(endings, flight, now)
 
     watched: Any = Endings
     watched._returned = noting

@@ -134,9 +134,7 @@ struct PoolQueue {
         }
         var most = first.companyMax
         if let size = first.kind.batchSize, most == .max, serving?.batchWait == .zero, free != nil {
-            // Free actors get equal parts, because a model may take twice as long for twice as much.
-            let (total, actors) = (queuedCount + expected.awaited(now: now), replicas.count(where: isFree))
-            most = (total + actors - 1) / actors
+            most = share(of: queuedCount + expected.awaited(now: now), first.kind)
             if queuedCount < min(most, size) { return .wait(until: expected.until) }
         }
         let (calls, hasRoom) = batch(beginningWith: first, of: most)
@@ -145,6 +143,18 @@ struct PoolQueue {
         }
         for call in calls { remove(call) }
         return .send(calls, to: replica)
+    }
+
+    /// How many of these calls one actor takes. A model may need twice as long for twice as much, so they are
+    /// spread evenly over the free actors, and those whose batches are smaller than a share.
+    private func share(of calls: Int, _ kind: CallKind) -> Int {
+        let free = replicas.count(where: isFree)
+        var (total, actors) = (calls, free)
+        for task in tasks.values where concurrency == 1 && task.replica.role == .member {
+            guard task.calls.count * free < calls, task.calls[0].call.kind.matches(kind) else { continue }
+            (total, actors) = (total + task.calls.count, actors + 1)
+        }
+        return min(calls, (total + actors - 1) / actors)
     }
 
     private func batch(beginningWith first: PooledCall, of most: Int) -> (calls: [PooledCall], hasRoom: Bool)

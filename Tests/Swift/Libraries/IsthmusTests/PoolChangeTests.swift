@@ -31,6 +31,19 @@ import Testing
         try await pool.close()
     }
 
+    @Test func `An interpreter keeps its objects through a timeout in compiled code`() async throws {
+        let python = try await SharedCluster.client.makeInterpreter(options: .init(timeout: .seconds(1)))
+        let os = try await python.import("os")
+        let process = try await os.getpid().value(as: Int.self)
+        // `system` goes on waiting after a signal.
+        let command = "while [ ! -e \(model.folder)/open ]; do sleep 0.01; done"
+        let error = await #expect(throws: IsthmusError.self) { try await os.system(command) }
+        model.create("open")
+        #expect(error?.code == .timedOut, "\(error?.description ?? "")")
+        #expect(try await os.getpid().value() == process)
+        await python.close()
+    }
+
     @Test func `A grace that the user has set ends the actor`() async throws {
         let actor = try await SharedCluster.client.actor(PoolModel.constructor, model.folder)
         let call = try await actor.call(

@@ -41,6 +41,10 @@ final class PoolModel: Sendable {
                     if -3 in numbers: return numbers[1:]
                     plus = plus or [0] * len(numbers)
                     return [object() if n == -4 else 2 * n + more for n, more in zip(numbers, plus)]
+                def slowly(self, numbers):
+                    self.note("batches", len(numbers))
+                    self.hold("open")
+                    return numbers
                 def rows(self, numbers, width):
                     import numpy
                     return numpy.array(numbers, "f4")[:, None] * numpy.ones(width[0], "f4")

@@ -137,6 +137,20 @@ import Testing
         try await pool.close()
     }
 
+    @Test func `A burst is shared with an actor whose batch is small`() async throws {
+        let pool = try await model.pool(serving: ServingOptions(batching: ["slowly": 32]))
+        try await model.hold(pool, until: "first")
+        var calls = [try await pool.call("slowly", 0, as: Int.self)]
+        try await eventually("it runs") { model.numbers("batches") == [1] }
+        for number in 1...9 { calls.append(try await pool.call("slowly", number)) }
+        model.create("first")
+        try await eventually("the next batch runs") { model.numbers("batches").count == 2 }
+        #expect(model.numbers("batches") == [1, 5])
+        model.create("open")
+        for (number, call) in calls.enumerated() { #expect(try await call.value == number) }
+        try await pool.close()
+    }
+
     @Test(arguments: [(-1, IsthmusError.Code.python), (-2, .executorCrashed), (-4, .resultNotDecodable)])
     func `A bad input fails alone`(bad: Int, code: IsthmusError.Code) async throws {
         let options = ActorOptions(restarts: .max, repeatsCalls: true)
