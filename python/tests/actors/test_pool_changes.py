@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import signal
 import subprocess
 import sys
 import textwrap
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import TimeoutError as FutureTimeoutError
 from functools import partial
 
 import pytest
 from actor_classes import Notes
 from kit.cluster import DEADLINE_SECONDS as WAIT
 from kit.cluster import eventually, temporary_cluster
-from pool_classes import Model, wait_for
+from pool_classes import Asynchronous, Model, wait_for
 
 import isthmus
 from isthmus import PoolStatus, Serving
@@ -162,6 +165,73 @@ def test_a_call_that_crashes_its_member_spares_the_other(client):
         before = {actor.about().result(WAIT) for actor in pool.actors}
         assert isinstance(pool.submit("run", os._exit, 1).exception(WAIT), isthmus.TaskLost)
         assert len(before & {actor.about().result(WAIT) for actor in pool.actors}) == 1
+
+
+def test_a_version_that_crashes_in_its_constructor_is_given_up(client):
+    with client.actor_pool(Model, size=1, restarts=math.inf) as pool:
+        with pytest.raises(isthmus.ExecutorCrashed, match="never ready"):
+            pool.replace(Model, 0)
+        assert pool.submit("about").result(WAIT)[0] == 1
+
+
+def test_ready_notices_a_member_that_has_died_while_idle(client, tmp_path):
+    with client.actor_pool(Model, hold=tmp_path / "hold", size=1, restarts=1) as pool:
+        _, process = pool.submit("about").result(WAIT)
+        (tmp_path / "hold").touch()
+        os.kill(process, signal.SIGKILL)
+        try:
+            eventually(lambda: not os.path.exists(f"/proc/{process}"), "it has died")
+            with pytest.raises(FutureTimeoutError):
+                pool.ready(0.1)
+        finally:
+            (tmp_path / "hold").unlink()
+        pool.ready(WAIT)
+
+
+def test_an_old_member_does_not_keep_the_code_of_a_version_that_has_failed(tmp_path):
+    source = tmp_path / "edited_model.py"
+    text = "import os\ndef which(): return {}, os.getpid()\n"
+    source.write_text(text.format(1))
+
+    class Edited:
+        def __init__(self, victim=None):
+            self.module = __import__("edited_model")
+            (tmp_path / f"loaded{os.getpid()}").touch()
+            if victim:
+                os.kill(victim, signal.SIGKILL)
+                while len(list(tmp_path.glob("loaded*"))) < 3:
+                    time.sleep(0.002)
+                raise OSError("no such weights")
+
+        def which(self):
+            return self.module.which()
+
+    with (
+        isthmus.Client(slots=3, py_modules=[source]) as own,
+        own.actor_pool(Edited, size=1, restarts=1) as pool,
+    ):
+        _, process = pool.submit("which").result(WAIT)
+        source.write_text(text.format(22))
+        with pytest.raises(OSError, match="no such weights"):
+            pool.replace(Edited, process)
+        assert pool.submit("which").result(WAIT)[0] == 1
+
+
+def test_a_pool_that_shrinks_keeps_its_free_member(client):
+    with client.actor_pool(Model, size=2) as pool:
+        pool.ready(WAIT)
+        for _ in range(2):
+            pool.resize(2)
+            stream = pool.stream("count", 1 << 60)
+            assert next(stream) == 0
+            pool.resize(1)
+            assert pool.submit("about").result(WAIT)[0] == 1
+            stream.close()
+
+
+def test_an_asynchronous_method_gets_batches(client):
+    with client.actor_pool(Asynchronous, size=1, serving=Serving({"sizes": 4})) as pool:
+        assert max(pool.map("sizes", range(16), timeout=WAIT)) == 4
 
 
 def test_a_call_of_a_member_follows_those_of_its_pool(client, tmp_path):

@@ -15,6 +15,8 @@ class Model:
     def __init__(self, version=1, hold=None):
         while hold is not None and hold.exists():
             time.sleep(0.002)
+        if version == 0:
+            os._exit(3)
         if version < 0:
             raise OSError("no such weights")
         self.version, self.batches = version, []
@@ -54,6 +56,11 @@ class Model:
     def seen(self):
         batches, self.batches = self.batches, []
         return batches
+
+
+class Asynchronous:
+    async def sizes(self, values):
+        return [len(values)] * len(values)
 
 
 class Keywords:

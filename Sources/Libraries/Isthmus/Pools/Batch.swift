@@ -7,44 +7,52 @@ import Wire
 /// What one call adds to a batch: a list for each parameter.
 struct BatchRows: Sendable {
     private var columns: [[NeutralValue]]
+    /// By their places, the arguments beside lists that are none. Calls share a batch if these are equal.
+    private var settings: [Int: NeutralValue] = [:]
     /// The names of the last columns.
     private let keywords: [NeutralValue]
     /// Whether the caller has passed lists, and so gets one.
     let areLists: Bool
-
-    var count: Int { columns[0].count }
+    private(set) var count = 1
 
     init(_ positional: [NeutralValue], _ named: [NeutralPair], for kind: CallKind, areLists: Bool)
         throws(IsthmusError)
     {
-        func problem(_ words: String) -> IsthmusError {
-            .argumentNotEncodable(path: "", problem: "\(kind.method) takes batches, so \(words)")
-        }
-        (keywords, self.areLists) = (named.map(\.key), areLists)
-        columns = try (positional + named.map(\.value)).map { value throws(IsthmusError) in
-            guard areLists else { return [value] }
-            guard case .array(let list) = value else {
-                throw problem("each of its parameters is a list, and this one is \(value.kind)")
+        (keywords, self.areLists, columns) = (named.map(\.key), areLists, [])
+        var lengths: [Int] = []
+        for value in positional + named.map(\.value) {
+            if !areLists {
+                columns.append([value])
+            } else if case .array(let list) = value {
+                columns.append(list)
+            } else {
+                settings[columns.count] = value
+                columns.append([])
+                continue
             }
-            return list
+            lengths.append(columns[columns.count - 1].count)
         }
-        guard !columns.isEmpty else { throw problem("it needs an argument") }
-        guard columns.allSatisfy({ $0.count == count }), count <= kind.batchSize ?? 1 else {
-            let lengths = columns.map { "\($0.count)" }.joined(separator: ", ")
-            throw problem("its lists have one length of at most \(kind.batchSize ?? 1), not \(lengths)")
+        guard let length = lengths.first, lengths.allSatisfy({ $0 == length }) else {
+            let lack = areLists ? "a list" : "an argument"
+            throw .argumentNotEncodable(
+                path: "",
+                problem: "\(kind.method) takes batches, so "
+                    + (lengths.isEmpty ? "it needs \(lack)" : "its lists need one length, not \(lengths)"))
         }
+        count = length
     }
 
     func fits(_ other: BatchRows) -> Bool {
-        columns.count == other.columns.count && keywords == other.keywords
+        columns.count == other.columns.count && keywords == other.keywords && settings == other.settings
     }
 
     mutating func append(_ other: BatchRows) {
         for place in columns.indices { columns[place] += other.columns[place] }
+        count += other.count
     }
 
     func arguments(of method: String) -> NeutralValue {
-        let lists = columns.map { NeutralValue.array($0) }
+        let lists = columns.indices.map { settings[$0] ?? NeutralValue.array(columns[$0]) }
         let named = zip(keywords, lists.suffix(keywords.count)).map { NeutralPair($0, $1) }
         return .call([.string(method)] + lists.dropLast(keywords.count), named)
     }

@@ -11,6 +11,10 @@ extension Limits {
     fileprivate static let poolRestartsInterval = Duration.seconds(1)
     /// After a probe that the scheduler has refused, or that was lost.
     fileprivate static let poolProbePause = Duration.milliseconds(100)
+    /// How often a pool asks the scheduler about an actor that has never been ready.
+    fileprivate static let poolStartInterval = Duration.seconds(1)
+    /// An actor that has restarted so often without ever being ready cannot load.
+    fileprivate static let poolFailedStartsMax = 3
 }
 
 /// What the actors of a pool are made from.
@@ -25,6 +29,8 @@ final class PoolMembership: Sendable {
         var size: Int
         var isOver = false
     }
+
+    private static let closed = IsthmusError.invalidOptions("the pool was closed or killed: make a new one")
 
     let dispatcher: PoolDispatcher
     let options: ActorOptions
@@ -82,7 +88,7 @@ final class PoolMembership: Sendable {
                 }
             }
             if awaitsThem { try await awaitReady(started, besides: members) }
-            if state.withLock({ $0.isOver }) { throw IsthmusError.invalidOptions("the pool was closed") }
+            if state.withLock({ $0.isOver }) { throw Self.closed }
             return started
         } catch {
             // In a Swift task of its own, because this one may be cancelled.
@@ -103,7 +109,8 @@ final class PoolMembership: Sendable {
     ///   - replicas: nil for whichever are the members.
     ///   - others: it is an error if these keep one from starting.
     private func awaitReady(_ replicas: [Replica]?, besides others: [Replica]) async throws {
-        var asksAt = ContinuousClock.now + Limits.heldUpDelay
+        let began = ContinuousClock.now
+        var asksAt = began + Limits.poolStartInterval
         while true {
             let (late, change) = try dispatcher.state.withLock { state in
                 let late = (replicas ?? state.queue.members).filter { !$0.isReady }
@@ -114,14 +121,26 @@ final class PoolMembership: Sendable {
             if late.isEmpty { return }
             await dispatcher.session.lendingSlot { await change.wait(within: Limits.poolProbePause) }
             try Task.checkCancellation()
-            guard !others.isEmpty, ContinuousClock.now >= asksAt else { continue }
-            for replica in late { try await checkRoom(for: replica, besides: others) }
-            asksAt = .now + Limits.heldUpDelay
+            guard ContinuousClock.now >= asksAt else { continue }
+            // An actor that is ending makes room soon.
+            let holders = ContinuousClock.now - began >= Limits.heldUpDelay ? others : []
+            for replica in dispatcher.state.withLock({ _ in late.filter { !$0.wasReady } }) {
+                try await checkStart(of: replica, besides: holders)
+            }
+            asksAt = .now + Limits.poolStartInterval
         }
     }
 
-    private func checkRoom(for replica: Replica, besides others: [Replica]) async throws {
+    private func checkStart(of replica: Replica, besides others: [Replica]) async throws {
         let row = try await ServiceEndpoint(client, "actors", replica.actor.id).call("find").value
+        if case .int(let restarts)? = row["restarts"], restarts >= Limits.poolFailedStartsMax {
+            throw IsthmusError.executorCrashed(
+                TaskFailure(
+                    task: replica.actor.id, function: replica.actor.type, attempt: 0, worker: "",
+                    detail:
+                        "An actor of the pool has failed \(restarts) times in its constructor, and was never "
+                        + "ready. The cluster's log has the causes", output: ""))
+        }
         guard let why = row["held_up"]?.string, others.contains(where: { why.contains("\($0.actor.id) (") })
         else {
             return
@@ -144,8 +163,8 @@ final class PoolMembership: Sendable {
         let added = try await start(max(size - living.count, 0), of: version, awaitsThem: true)
         state.withLock { $0.size = size }
         let kept = dispatcher.state.withLock { _ in
-            // Those that can leave the soonest do.
-            living.sorted { ($0.isReady ? 1 : 0, $0.load) > ($1.isReady ? 1 : 0, $1.load) }.prefix(size)
+            // A busy one may have a long stream, behind which all later calls would wait.
+            living.sorted { ($0.isReady ? 0 : 1, $0.load) < ($1.isReady ? 0 : 1, $1.load) }.prefix(size)
         }
         try await setMembers(kept + added)
     }
@@ -168,17 +187,37 @@ final class PoolMembership: Sendable {
                     + "same value of `hints`")
         }
         let (shipment, session) = (client.settings.shipment, dispatcher.session)
+        let before = try await restartCounts()
         let formerFiles = present.kind == .python ? try shipment.restartIfChanged(in: session) : nil
         let started: [Replica]
         do {
             started = try await start(size, of: version, awaitsThem: true)
         } catch {
             // The present actors would otherwise get the code that has failed when they restart.
-            if let formerFiles, !session.isOver { try shipment.restart(in: session, with: formerFiles) }
+            if let formerFiles, !session.isOver {
+                try shipment.restart(in: session, with: formerFiles)
+                // In a Swift task of its own, because this one may be cancelled.
+                try await Task { try await renewMembers(restartedSince: before) }.value
+            }
             throw error
         }
         state.withLock { $0.version = version }
         try await setMembers(started)
+    }
+
+    private func restartCounts() async throws -> [String: Int] {
+        var counts: [String: Int] = [:]
+        for replica in members { counts[replica.actor.id] = try await replica.actor.status()?.restarts }
+        return counts
+    }
+
+    /// Replaces the members that may have loaded the files of a version that has failed.
+    private func renewMembers(restartedSince before: [String: Int]) async throws {
+        let now = try await restartCounts()
+        let kept = members.filter { now[$0.actor.id] == nil || now[$0.actor.id] == before[$0.actor.id] }
+        guard kept.count < members.count else { return }
+        let version = state.withLock { $0.version }
+        try await setMembers(kept + start(members.count - kept.count, of: version, awaitsThem: true))
     }
 
     /// The former members leave even if the caller does not wait for that.
@@ -241,7 +280,10 @@ final class PoolMembership: Sendable {
             return state.queue.replicas
         }
         defer { dispatcher.update { state, _, _ in state.isPaused = false } }
-        for replica in replicas { try await replica.actor.kill() }
+        for replica in replicas {
+            try await replica.actor.kill()
+            dispatcher.state.withLock { _ in replica.health = .ended(Self.closed) }
+        }
     }
 
     func close() async throws {

@@ -30,7 +30,8 @@ final class Replica: @unchecked Sendable {
     /// The suffix of its name.
     let number: Int
     var role = Role.joining
-    var health = Health.unknown
+    var health = Health.unknown { didSet { if isReady { wasReady = true } } }
+    private(set) var wasReady = false
     /// Its unfinished tasks, without a probe; and those among them behind which nothing is sent ahead.
     var load = 0
     var longTasks = 0

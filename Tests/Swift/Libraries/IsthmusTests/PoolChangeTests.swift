@@ -138,6 +138,26 @@ import Testing
         try await pool.close()
     }
 
+    @Test func `A version that crashes in its constructor is given up`() async throws {
+        let pool = try await model.pool(size: 1, ActorOptions(restarts: .max))
+        let error = await #expect(throws: IsthmusError.self) {
+            try await pool.replace(with: PoolModel.constructor, model.folder, "crashing")
+        }
+        #expect(error?.code == .executorCrashed)
+        #expect(try await pool.call("which").value == "v1")
+        try await pool.close()
+        #expect(pool.status.size == 0)
+    }
+
+    @Test func `A pool that shrinks keeps its free actor`() async throws {
+        let pool = try await model.pool()
+        var tokens = try await pool.stream("tokens", "open", as: Int.self).makeAsyncIterator()
+        let busy = try await tokens.next()
+        try await pool.resize(to: 1)
+        #expect(try await pool.call("pid").value != busy)
+        try await pool.close()
+    }
+
     @Test func `Edited code replaces the old, unless the old holds all resources`() async throws {
         let path = model.folder + "/shop.py"
         func write(_ body: String) throws {

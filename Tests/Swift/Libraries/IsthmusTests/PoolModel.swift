@@ -12,6 +12,7 @@ final class PoolModel: Sendable {
                     self.folder, self.version = folder, version
                     self.note("starts", os.getpid())
                     while self.has("loading"): time.sleep(0.002)
+                    if version == "crashing": os._exit(3)
                     if version == "bad" or self.has("broken"): raise OSError("no weights")
                 def has(self, name): return os.path.exists(f"{self.folder}/{name}")
                 def note(self, name, value):
@@ -41,6 +42,7 @@ final class PoolModel: Sendable {
                     if -3 in numbers: return numbers[1:]
                     plus = plus or [0] * len(numbers)
                     return [object() if n == -4 else 2 * n + more for n, more in zip(numbers, plus)]
+                def scaled(self, numbers, factor): return [factor * n for n in numbers]
                 def slowly(self, numbers):
                     self.note("batches", len(numbers))
                     self.hold("open")

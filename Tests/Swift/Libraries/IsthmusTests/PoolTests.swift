@@ -137,6 +137,24 @@ import Testing
         try await pool.close()
     }
 
+    @Test func `Bindings share a batch only if their other arguments are equal`() async throws {
+        let pool = try await model.pool(size: 1, serving: ServingOptions(batching: ["scaled": 4]))
+        try await model.hold(pool)
+        let cases = [([1], 2), ([2], 3), ([3], 2), ([1, 2, 3, 4, 5], 2)]
+        let calls = cases.map { numbers, factor in
+            Task {
+                try await PythonBinding("scaled", [.pass(numbers), .pass(factor)])
+                    .value([Int].self, in: pool.anyActor, nil)
+            }
+        }
+        try await eventually("all wait") { pool.status.waitingCalls == 4 }
+        model.create("open")
+        for (call, (numbers, factor)) in zip(calls, cases) {
+            #expect(try await call.value == numbers.map { $0 * factor })
+        }
+        try await pool.close()
+    }
+
     @Test func `A burst is shared with an actor whose batch is small`() async throws {
         let pool = try await model.pool(serving: ServingOptions(batching: ["slowly": 32]))
         try await model.hold(pool, until: "first")

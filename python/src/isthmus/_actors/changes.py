@@ -17,12 +17,12 @@ from isthmus_bridge import actors
 from .._base.threaded import stop_of_thread
 from .._engine.waiting import Condition
 from .._owner import session_of, ship_edits
-from ..errors import ActorEnded, ClusterError, RemoteError, TaskRefused
+from ..errors import ActorEnded, ClusterError, ExecutorCrashed, RemoteError, TaskRefused
 from . import limits
 from .creation import Recipe
 from .handle import Actor
 from .member_target import MemberTarget
-from .queueing.core import ENDED, READY
+from .queueing.core import ENDED, READY, UNKNOWN
 from .queueing.front import Front
 from .queueing.members import Replica
 from .service import request
@@ -103,6 +103,12 @@ class Membership:
     def ready(self, timeout: float | None) -> None:
         """See `ActorPool.ready`."""
         front = self.current()
+        self._check_open()
+        with front.lock:
+            # An actor without calls may have died unnoticed.
+            for member in self.members:
+                if member.state == READY and not member.flights:
+                    member.state = UNKNOWN
         self._wait_until_ready(front, lambda: self.members, timeout)
         if front.queue.has_ended:
             _raise_why_ended(self.members[0])
@@ -129,7 +135,7 @@ class Membership:
                 if front.engine.wait_for(Condition(is_over), min(left, limits.POOL_FIND_SECONDS)):
                     break
                 now, late = time.monotonic(), starting()
-                why = self._held_up(front, late[0]) if late and now < end else ""
+                why = self._held_up(front, late) if late and now < end else ""
                 held_since = min(held_since, now) if why else math.inf
                 if now - held_since >= limits.POOL_HELD_UP_SECONDS:
                     raise TaskRefused(
@@ -149,13 +155,26 @@ class Membership:
             if member.state == ENDED and not member.was_ready:
                 _raise_why_ended(member)
 
-    def _held_up(self, front: Front, member: Replica) -> str:
-        """The scheduler's words, if only actors of this pool keep this one from starting."""
-        row = request(self.client, "find", member.target.id).result()
-        words = str((row or {}).get("held_up") or "")
+    def _held_up(self, front: Front, late: Sequence[Replica]) -> str:
+        """The scheduler's words, if only actors of this pool keep the first from starting.
+
+        Raises `ExecutorCrashed` if it cannot load.
+        """
+        member = min(late, key=lambda one: one.was_ready)
+        row = self._row(member)
+        if not member.was_ready and row.get("restarts", 0) >= limits.POOL_FAILED_STARTS_MAX:
+            raise ExecutorCrashed(
+                f"the actor {member.target.id} of the pool has failed {row['restarts']} times in its "
+                "constructor, and was never ready. The cluster's log has the causes"
+            )
+        words = str(row.get("held_up") or "")
         own = {one.target.id for one in front.members if not one.is_leaving}
         holders = set(re.findall(r"\b[0-9a-f]{16}-\d+", words))
         return words.partition(";")[0] if holders and holders <= own else ""
+
+    def _row(self, member: Replica) -> dict[str, Any]:
+        """What the scheduler knows of an actor; empty if it has ended."""
+        return request(self.client, "find", member.target.id).result() or {}
 
     @contextlib.contextmanager
     def _change(self) -> Iterator[Front]:
@@ -180,7 +199,8 @@ class Membership:
         with self._change() as front:
             self.note_ended()
             living = [member for member in self.members if member.state != ENDED]
-            staying = sorted(living, key=lambda member: member.state != READY)[:size]
+            # A busy one may have a long stream, behind which all later calls would wait.
+            staying = sorted(living, key=lambda member: (member.state != READY, len(member.flights)))[:size]
             new = self._started(front, self._known_plan(), size - len(staying))
             old = self._swap(front, [member for member in living if member in staying] + new)
         self._retire(front, old)
@@ -196,17 +216,26 @@ class Membership:
             )
         plan.check(self.serving)
         with self._change() as front:
+            restarts = {member: self._row(member).get("restarts") for member in self.members}
             undo = ship_edits(self.client)
             try:
                 new = self._started(front, plan, len(self.members))
             except BaseException:
                 with contextlib.suppress(ClusterError, RuntimeError):
                     undo()
+                    self._renew(front, restarts)
                 raise
             # In this order, because callers that see the new plan look up the methods of the members.
             old = self._swap(front, new)
             self.plan = plan
         self._retire(front, old)
+
+    def _renew(self, front: Front, restarts: dict[Replica, Any]) -> None:
+        """Replace the members that have restarted since. They may have the files of a failed version."""
+        kept = [one for one, count in restarts.items() if self._row(one).get("restarts", count) == count]
+        if len(kept) < len(restarts):
+            new = self._started(front, self._known_plan(), len(restarts) - len(kept))
+            self._retire(front, self._swap(front, kept + new))
 
     def _started(self, front: Front, plan: Plan, count: int) -> list[Replica]:
         """New actors that are ready, and get no calls yet. If one fails, all are killed."""

@@ -53,5 +53,7 @@ POOL_BATCH_SIZE_MAX: Final = 65_536
 POOL_BATCH_WAIT_SECONDS_MAX: Final = 60.0
 #: A new member that other members keep from starting for so long never starts. One that is ending is faster.
 POOL_HELD_UP_SECONDS: Final = 1.0
+#: An actor that has restarted so often without ever being ready cannot load.
+POOL_FAILED_STARTS_MAX: Final = 3
 #: Only so many waiting calls keep their arguments in shared memory, because each needs a descriptor for that.
 POOL_SEGMENTS_MAX: Final = 16

@@ -101,7 +101,8 @@ def actor_pool(
     """Create `size` identical actors that share the calls; see `actor`. `resources` apply to each actor.
 
     `serving=isthmus.Serving(...)` batches the calls and bounds their queue. Any other value of this keyword
-    is for the constructor. The pool keeps the constructor's arguments, for `ActorPool.resize`.
+    is for the constructor. With it, the default `concurrency` is 1 for `async` methods too. The pool keeps
+    the constructor's arguments, for `ActorPool.resize`.
     """
     from .._actors.changes import Plan
     from .._actors.creation import Settings
@@ -114,6 +115,10 @@ def actor_pool(
     settings = Settings(restarts=restarts, concurrency=concurrency, repeat_calls=repeat_calls)
     recipe = recipe_of(self, cls, settings)
     recipe.check_keywords(["size", *settings.given()], args)
+    if isinstance(serving, Serving) and concurrency is None and recipe.concurrency > 1:
+        # An actor with room for a thousand calls would leave none waiting, to be batched or refused.
+        settings = Settings(restarts=restarts, concurrency=1, repeat_calls=repeat_calls)
+        recipe = recipe_of(self, cls, settings)
     if serving is not _NOT_GIVEN and not isinstance(serving, Serving):
         kwargs["serving"] = serving
     plan = Plan(partial(recipe_of, self, settings=settings), recipe, args, kwargs)
