@@ -173,6 +173,7 @@ final class ActorWorkload: Workload {
             let end = try AttemptEnd(record)
             guard end.payload.object != nil, let call = task(end.head.attempt.task) else { return }
             call.madeObjectIn = end.head.attempt.number
+        case .step(.performs(.answerEarly)): world.count(actor: .callAnsweredEarly)
         case .step(.absorbed(.attemptDisowned(let handle))):
             guard let id = worker.loop?.core.id(of: handle), task(id.task) == nil else { return }
             if worker.loop?.core.isAside(handle) == true { world.count(actor: .hostOutlasted) }

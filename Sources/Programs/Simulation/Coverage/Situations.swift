@@ -43,6 +43,7 @@ enum ActorSituation: UInt8, CaseIterable, BitwiseCopyable {
     case reportBeforeAnswer, inquiryAnswered, endedCallReturned
     // From here on, they need faults.
     case actorRestarted, actorMoved, callLost, guestAdopted, hostOutlasted, twoProcessesOfOneActor
+    case callAnsweredEarly
 }
 
 extension World {

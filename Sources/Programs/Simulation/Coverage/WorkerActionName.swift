@@ -3,7 +3,7 @@ import WorkerCore
 /// The cases of the worker core's `Action`.
 enum WorkerActionName: UInt8, CaseIterable {
     case start, send, retire, retract, stop, probe, kill, reportReturned, reportStarted, conclude, forget,
-        leave, answerEarly
+        leave
 
     init(_ action: Action) {
         switch action {
@@ -16,8 +16,8 @@ enum WorkerActionName: UInt8, CaseIterable {
         case .kill: self = .kill
         case .reportReturned: self = .reportReturned
         case .reportStarted: self = .reportStarted
-        case .conclude: self = .conclude
-        case .answerEarly: self = .answerEarly
+        // Only actors have the second, so it is counted among their situations.
+        case .conclude, .answerEarly: self = .conclude
         case .forget: self = .forget
         case .leave: self = .leave
         }
