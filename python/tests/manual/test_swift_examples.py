@@ -79,7 +79,7 @@ def compiler(folder: Path) -> list[str | Path]:
     ]
     return [
         *("swiftc", "-frontend", "-swift-version", "6", "-parse-as-library", "-diagnostic-style", "llvm"),
-        *("-I", RELEASE / "Modules", "-I", folder, "-module-cache-path", folder / "cache"),
+        *("-I", RELEASE / "Modules", "-module-cache-path", folder / "cache"),
         *("-I", manifest_api, "-package-description-version", "6.2"),
         *("-plugin-path", host / "plugins"),
         *("-in-process-plugin-server-path", host / "libSwiftInProcPluginServer.so"),
@@ -91,7 +91,7 @@ def compiler(folder: Path) -> list[str | Path]:
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Has the generated bindings and the module Hummingbird."""
+    """Has the generated bindings."""
     folder = tmp_path_factory.mktemp("swift-examples")
     guide = blocks("python", [ROOT / "docs/guides/bindings.md"])
     (shop,) = (block.code for block in guide if block.code.startswith("# shop.py"))
@@ -101,8 +101,6 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         variables = os.environ | {"PYTHONDONTWRITEBYTECODE": "1"}
         output = folder / f"{module.stem.title()}.swift"
         subprocess.run([*generate, "-o", output], env=variables, stdout=subprocess.DEVNULL, check=True)
-    emit = ["-emit-module", "-module-name", "Hummingbird", "-o", folder / "Hummingbird.swiftmodule"]
-    subprocess.run([*compiler(folder), *emit, CONTEXT / "Hummingbird.swift"], check=True)
     return folder
 
 

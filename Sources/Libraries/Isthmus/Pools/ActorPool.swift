@@ -22,8 +22,8 @@ extension Client {
         return ActorPool(try await PoolMembership(self, version, size: size, options, serving: nil))
     }
 
-    /// Creates a pool that forms batches, or limits the calls that wait. The other parameters are those of the
-    /// pool without `serving`.
+    /// Creates a pool that forms batches, or limits the calls that wait. The other parameters are as for
+    /// a pool without `serving`.
     ///
     /// Its calls become tasks only when an actor takes them. Until then, their `id` is empty and `flush` does
     /// not cover them, and whoever passes one as an argument waits until it has ended.
@@ -61,8 +61,8 @@ public struct ActorPool: Sendable {
     /// Its present members, which can also be called one by one.
     public var actors: [RemoteActor] { dispatcher.memberHandles }
 
-    /// The member that has the fewest unfinished calls now. Its calls count as those of the pool, but pass the
-    /// queue by; see `anyActor`.
+    /// The member that has the fewest unfinished calls now. Its calls count as those of the pool, but pass
+    /// the queue by; see `anyActor`.
     public var leastBusy: RemoteActor { dispatcher.leastBusyHandle }
 
     /// A handle whose calls go through the queue, for a generated type around it:
@@ -95,8 +95,8 @@ public struct ActorPool: Sendable {
         return RemoteTask(handle: try await dispatcher.submit(kind, try encoder.finish(keywords, for: kind)))
     }
 
-    /// Calls a generator of one of the actors; see `RemoteActor.stream`. It keeps its place there until it has
-    /// ended.
+    /// Calls a generator of one of the actors; see `RemoteActor.stream`. It keeps its place there until it
+    /// has ended.
     nonisolated(nonsending) public func stream<each Argument: Encodable, Item: Decodable & Sendable>(
         _ method: String, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], as type: Item.Type = Item.self,

@@ -183,8 +183,8 @@ final class PoolMembership: Sendable {
         guard (present.kind, present.usesHints) == (version.constructor.kind, version.constructor.usesHints)
         else {
             throw IsthmusError.invalidOptions(
-                "the waiting calls are encoded for \(present), so its successor has the same language and the "
-                    + "same value of `hints`")
+                "the waiting calls are encoded for \(present), so its successor has the same language and "
+                    + "the same value of `hints`")
         }
         let (shipment, session) = (client.settings.shipment, dispatcher.session)
         let before = try await restartCounts()

@@ -3,8 +3,8 @@
 import TaskModel
 
 extension Limits {
-    /// A call that has not started by then is probably behind a constructor or another program's call. A start
-    /// is reported after 5 ms.
+    /// A call that has not started by then is probably behind a constructor or another program's call. A
+    /// start is reported after 5 ms.
     static let poolRecallDelay = Interval.milliseconds(20)
     /// The calls of other kinds that are passed over in search of a batch.
     static let batchSearchMax = 1_024

@@ -54,7 +54,7 @@ final class Replica: @unchecked Sendable {
     var end: IsthmusError? { if case .ended(let error) = health { error } else { nil } }
 
     /// The function and the options with which this actor gets a call.
-    /// - Parameter poolRepeats: whether the pool repeats a call that was lost, so that the scheduler must not.
+    /// - Parameter poolRepeats: whether the pool repeats a call that was lost, in place of the scheduler.
     func call(of kind: CallKind, poolRepeats: Bool) throws(IsthmusError) -> CheckedCall {
         if let known = calls[kind.method], known.kind === kind { return known.call }
         var options = kind.call.options

@@ -3,7 +3,7 @@ import TaskModel
 extension Limits {
     /// Far above the batches of any model, and few enough to join in a millisecond.
     static let batchSizeMax = 65_536
-    /// A batch takes no further call beyond this, so that it stays well below the limit of a task's arguments.
+    /// A batch takes no further call beyond this, which is well below the limit of a task's arguments.
     static let batchBytesMax = 64 << 20
     /// Batches are for requests that somebody waits for.
     static let batchWaitMax = Duration.seconds(60)

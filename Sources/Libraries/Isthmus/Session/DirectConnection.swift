@@ -50,8 +50,8 @@ final class DirectConnection: @unchecked Sendable {
     }
 
     /// Returns false if the call has to go through the scheduler.
-    /// - Parameter isDeferred: whether the caller writes `message` itself, once it holds no lock. The executor
-    ///   that it wakes often takes the processor at once, and other callers would wait for that lock.
+    /// - Parameter isDeferred: whether the caller writes `message` itself, once it holds no lock. The
+    ///   executor that it wakes often takes the processor at once, and other callers would wait for the lock.
     func send(_ task: Submitted, _ arguments: [UInt8], isDeferred: Bool) -> Bool {
         guard isAllowed, call == nil,
             var assignment = offers[UInt64(task.function) << 32 | UInt64(task.options)]

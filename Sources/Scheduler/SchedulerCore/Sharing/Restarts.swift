@@ -8,7 +8,7 @@ import TaskModel
 extension Limits {
     /// The pause after a restart that has failed. It doubles with each further one.
     static let restartPause = Interval.milliseconds(100)
-    /// A service is back this long after its cause of failure has gone, and logs six lines a minute till then.
+    /// An actor is back this long after the cause has gone, and logs six lines a minute until then.
     static let restartPauseMax = Interval.seconds(10)
     /// An actor that has lived this long starts again at once, even if nobody has called it.
     static let restartsForgottenAfter = Interval.seconds(60)

@@ -40,7 +40,7 @@ enum ClientContext {
 /// For the examples with a `router`, in which `python` is the service instead of an interpreter.
 enum ServerContext {
     static var python: IsthmusService { fatalError() }
-    static var router: Router { fatalError() }
+    static var router: Router<BasicRequestContext> { fatalError() }
 }
 
 extension Bundle {
