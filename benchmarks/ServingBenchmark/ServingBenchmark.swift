@@ -37,8 +37,8 @@ enum ServingBenchmark {
 
         let router = Router()
         router.post("inference") { request, _ in try await respond(to: request, with: pool) }
-        var logger = Logger(label: "serving")
-        logger.logLevel = .error
+        // The usual handler formats the id of each request, also if it logs nothing. Errors reach the caller.
+        let logger = Logger(label: "serving") { _ in SwiftLogNoOpLogHandler() }
         let configuration = ApplicationConfiguration(
             address: .hostname("127.0.0.1", port: plan.port), backlog: backlog)
         try await Application(router: router, configuration: configuration, logger: logger).runService()

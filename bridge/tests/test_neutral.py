@@ -288,6 +288,7 @@ LISTS = st.lists(
         st.lists(st.text(max_size=40), max_size=300),
         st.lists(st.binary(max_size=300), max_size=100),
         st.lists(st.integers(0, 70_000).map("x".__mul__), max_size=20),
+        st.lists(st.integers(200, 600).map("é".__mul__) | st.binary(min_size=256, max_size=400), max_size=30),
         st.lists(st.one_of(st.integers(-200, 70_000), st.floats(allow_nan=False), st.text(), st.none())),
     ),
     max_size=4,

@@ -313,7 +313,9 @@ final class ClientSession: Sendable {
             }
             state.outbox.append(.release(task.sequence))
             let wasLeft = state.left.remove(task.sequence) != nil
-            return (!state.direct.isTicking && state.mustWake(), wasLeft ? state.takeDrained() : [])
+            // The loop wakes soon by itself then, and the release shares a frame with the next task.
+            let canWait = state.direct.isTicking || !wasLeft && !state.pools.busy.isEmpty
+            return (!canWait && state.mustWake(), wasLeft ? state.takeDrained() : [])
         }
         if mustWake { wake.signal() }
         for waiter in drained { waiter.give(()) }

@@ -159,6 +159,8 @@ def read_run(data: memoryview, offset: int, most: int, into: list[Any]) -> int:
         return _texts(data, offset, most, into)
     if marker == 0xC4:
         return _blobs(data, offset, most, into)
+    if marker in (0xC5, 0xDA):
+        return _medium(data, offset, most, into)
     if marker in (0xC2, 0xC3):
         flags = _matching(_FLAGS, data, offset, most)
         into.extend([flag == 0xC3 for flag in flags])
@@ -267,6 +269,28 @@ def _blobs(data: memoryview, offset: int, most: int, into: list[Any]) -> int:
         place = following
     into.extend(blobs)
     return offset + place
+
+
+def _medium(data: memoryview, offset: int, most: int, into: list[Any]) -> int:
+    """Decode consecutive texts, or bytes objects, with lengths of 16 bits, as the batch of a model has them.
+
+    Stops at invalid text, for which the caller raises an error.
+    """
+    marker, end = data[offset], len(data)
+    for _ in range(most):
+        start = offset + 3
+        if start > end or data[offset] != marker:
+            break
+        following = start + (data[offset + 1] << 8 | data[offset + 2])
+        if following > end:
+            break
+        try:
+            body = data[start:following]
+            into.append(bytes(body) if marker == 0xC5 else str(body, "utf-8"))
+        except UnicodeDecodeError:
+            break
+        offset = following
+    return offset
 
 
 class SearchPause:
