@@ -44,7 +44,8 @@ struct Verbs: AsyncParsableCommand {
                     Scaling.self, Doctor.self,
                 ]),
             CommandGroup(
-                name: "Acting on it:", subcommands: [Cancel.self, Drain.self, RestartExecutors.self]),
+                name: "Acting on it:", subcommands: [Run.self, Cancel.self, Drain.self, RestartExecutors.self]
+            ),
             CommandGroup(name: "Other:", subcommands: [Bindings.self, Simulate.self, Version.self]),
         ])
 }

@@ -14,6 +14,7 @@ package enum Repetition {
     /// By verb, the names that may be repeated only there. Other verbs take one value for them.
     private static let repeatableInVerb: [String: Set<String>] = [
         "tasks": ["--state"], "bindings": ["--check"],
+        "run": ["--include", "--exclude", "--env", "--package", "--detach"],
     ]
 
     package static func check(_ arguments: [String]) throws {
