@@ -112,6 +112,8 @@ PICKLED = {
     "isthmus_bridge.mapped": "frozen remapped",
     "isthmus_bridge.namespaces": "make_function set_state",
     "isthmus_bridge.neutral_arrays": "NeutralArray",
+    "isthmus_bridge.drivers.program": "Exchange Program",
+    "isthmus_bridge.drivers.written": "of_task",
     "isthmus_bridge.per_process": "_lock _reentrant_lock _variable",
     "isthmus_bridge.rebuilding": "rebuild",
     "isthmus_bridge.reducers": "_new_cache",
@@ -131,6 +133,7 @@ PICKLED = {
 NAMED_BY_TEXT = {
     "isthmus._doctor.command": "main",
     "isthmus._hosting.__main__": "",
+    "isthmus._run.command": "main",
     "isthmus._streams.producer": "produce_defined",
     "isthmus.backend_worker": "",
     "isthmus.graph.__main__": "",

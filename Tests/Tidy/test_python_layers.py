@@ -26,7 +26,7 @@ LAYERS = {
     "features": "_code _services metrics _streams _actors _cache _redis_broker _netcdf _places",
     "client": "_methods _cached_tasks _client client _current_client swift_bindings",
     "libraries": "_native graph viz __init__ ml celery hooks otel",
-    "entry points": "_doctor _hosting _backend_worker backend_worker _for_bridge __main__",
+    "entry points": "_doctor _run _hosting _backend_worker backend_worker _for_bridge __main__",
 }
 ORDER = [part for parts in LAYERS.values() for part in parts.split()]
 MODULES = {

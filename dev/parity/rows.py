@@ -182,6 +182,12 @@ ROWS: dict[str, list[Row]] = {
         ),
         Row("a registered Swift function", "swift; SwiftFunction*", "TaskFunction.swift"),
         Row("a program", "command*; Command; Command.*", "TaskFunction.command*"),
+        Row(
+            "the files that a driver has written",
+            "fetch_files",
+            "",
+            "Swift submits the function `isthmus_bridge.drivers.written:contents`",
+        ),
         Row("the value of a program", "CommandResult*", "CommandResult*"),
         Row(
             "an argument that is sent once with its classes",

@@ -100,6 +100,7 @@ RAY: Final = Adapter(
     constants="ray._private.ray_constants",
     worker="ray._private.worker",
     init_grpc_channel="ray._private.grpc_utils:init_grpc_channel ray._private.utils:init_grpc_channel",
+    create_package="ray._private.runtime_env.packaging:create_package",
     upload_py_modules="ray._private.runtime_env.py_modules:upload_py_modules_if_needed",
     upload_working_dir="ray._private.runtime_env.working_dir:upload_working_dir_if_needed",
     **{

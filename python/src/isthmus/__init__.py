@@ -78,12 +78,21 @@ if TYPE_CHECKING:
     from ._actors.serving import UNORDERED, PoolStatus, Serving
     from ._cache.cache import Cache
     from ._code.stale import StaleCodeWarning
+    from ._code.written import fetch_files
     from ._command import Command, CommandFailed, CommandResult, command
     from ._completion_async import as_completed_async, wait_async
     from ._services.confirmation import Confirmation
     from ._services.consumer import Consumer
     from ._services.counters import Counter, Event
-    from ._services.enqueued import Job, JobStatus, report_progress, report_progress_async
+    from ._services.enqueued import (
+        Job,
+        JobChanges,
+        JobDetails,
+        JobStatus,
+        report_progress,
+        report_progress_async,
+    )
+    from ._services.job_selection import JobSelection
     from ._services.enqueuing import Rate
     from ._services.locks import Held, Lock
     from ._services.message import Message
@@ -131,6 +140,9 @@ __all__ = [
     "InitializerFailed",
     "IsthmusError",
     "Job",
+    "JobChanges",
+    "JobDetails",
+    "JobSelection",
     "JobStatus",
     "LimitExceeded",
     "Lock",
@@ -183,6 +195,7 @@ __all__ = [
     "command",
     "current",
     "dask_get",
+    "fetch_files",
     "get_client",
     "get_devices",
     "get_task",
@@ -213,6 +226,9 @@ _OF_SERVICES = {
     "Event": "counters",
     "Held": "locks",
     "Job": "enqueued",
+    "JobChanges": "enqueued",
+    "JobDetails": "enqueued",
+    "JobSelection": "job_selection",
     "JobStatus": "enqueued",
     "Lock": "locks",
     "Message": "message",
@@ -245,6 +261,7 @@ _OF_PARTS = {
     "Stream": "_streams.stream",
     "as_completed_async": "_completion_async",
     "command": "_command",
+    "fetch_files": "_code.written",
     "wait_async": "_completion_async",
 }
 

@@ -16,6 +16,10 @@ def main() -> None:
         from ._doctor.command import main as doctor
 
         sys.exit(doctor(sys.argv[2:]))
+    if sys.argv[1:2] == ["run"] and not any(word.startswith("--python") for word in _own(sys.argv)):
+        from ._run.command import main as run
+
+        sys.exit(run(sys.argv[2:]))
     try:
         binary = str(find_binary())
     except ClusterError as error:
@@ -27,6 +31,11 @@ def main() -> None:
         os.execv(binary, [binary, *sys.argv[1:]])
     except OSError as error:
         sys.exit(f"isthmus: {binary}: {error.strerror}")
+
+
+def _own(words: list[str]) -> list[str]:
+    """Without those of the program that `run` starts."""
+    return words[: words.index("--")] if "--" in words else words
 
 
 if __name__ == "__main__":

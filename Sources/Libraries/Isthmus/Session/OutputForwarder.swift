@@ -42,6 +42,7 @@ final class OutputForwarder: Sendable {
     /// Prints the output of an outcome, if it has any.
     func arrived(_ outcome: ReceivedOutcome, of entry: TaskEntry) {
         let isPlain = printsInterpreters && entry.options.isOfInterpreter
+        if !prints, !isPlain, entry.options.placement.drives != nil { warn(ofDriver: outcome) }
         guard prints || isPlain || logger != nil else { return }
         if follows(entry), !show(drivers.rest(outcome, of: entry.id)) { state.withLock { $0.dropped += 1 } }
         let shown = isPlain ? live.withLock { $0.removeValue(forKey: entry.id) } : nil
@@ -77,6 +78,20 @@ final class OutputForwarder: Sendable {
                 for record in PythonLogRecord.all(in: log) { record.write(to: logger, about: task) }
             }
             show(texts, isPlain ? nil : name, bytes)
+        }
+    }
+
+    /// Shows what a driver's executor says about it, such as that files have stayed on its machine.
+    private func warn(ofDriver outcome: ReceivedOutcome) {
+        guard outcome.head.reason != .dependencyFailed,
+            let errors = outcome.parts.first(where: { $0.kind == .standardError })
+        else { return }
+        for line in errors.bytes.array.split(separator: UInt8(ascii: "\n"))
+        where line.starts(with: "isthmus: this driver ".utf8) {
+            let text = String(decoding: line, as: UTF8.self)
+            queue.async { [logger] in
+                if let logger { logger.warning("\(text)") } else { StandardStream.error.write(text + "\n") }
+            }
         }
     }
 

@@ -6,9 +6,13 @@ import contextlib
 import importlib
 import json
 import os
+import zlib
 from typing import Any, Final, NamedTuple
 
-__all__ = ["ENGINE", "FOLDER", "NOTES", "SHIPPED", "STARTUP", "Shipped", "adapter", "name", "note", "shipped"]
+__all__ = [
+    "ENGINE", "FOLDER", "INHERITED", "NOTES", "SHIPPED", "STARTUP", "Shipped", "adapter", "changed_variables",
+    "checksum", "name", "note", "shipped",
+]  # fmt: skip
 
 ENGINE: Final = "ISTHMUS_DRIVES"
 """The variable with the name of the engine. It is set for the whole driver worker."""
@@ -16,6 +20,10 @@ FOLDER: Final = "ISTHMUS_DRIVER_FOLDER"
 """The variable with the private folder in which each running driver of that worker has its notes."""
 NOTES: Final = "ISTHMUS_DRIVER_NOTES"
 SHIPPED: Final = "ISTHMUS_DRIVER_SHIPPED"
+INHERITED: Final = "ISTHMUS_DRIVER_INHERITED"
+"""The variable with the checksums of the variables with which the driver has started."""
+_OF_THIS_PROCESS: Final = frozenset({"_", "OLDPWD", "PWD", "SHLVL"})
+"""Shells set these."""
 STARTUP: Final = os.path.join(os.path.dirname(os.path.abspath(__file__)), "startup")
 """The folder of our `sitecustomize`."""
 
@@ -43,6 +51,25 @@ def name() -> str:
 def shipped() -> Shipped:
     """See `Shipped`."""
     return Shipped(*json.loads(os.environ.get(SHIPPED, "[]")))
+
+
+def checksum(value: str) -> int:
+    """Tells whether a variable has changed, without a further copy of what may be a secret."""
+    return zlib.crc32(os.fsencode(value))
+
+
+def changed_variables() -> dict[str, str | None]:
+    """The variables that the client, a command or the program has set, and with None the removed ones."""
+    inherited, given = json.loads(os.environ[INHERITED]), shipped().variables
+    changed: dict[str, str | None] = dict.fromkeys(inherited.keys() - os.environ.keys())
+    for key, value in os.environ.items():
+        if key in given or checksum(value) != inherited.get(key):
+            changed[key] = value
+    return {
+        key: value
+        for key, value in changed.items()
+        if key not in _OF_THIS_PROCESS and not key.startswith("ISTHMUS_")
+    }
 
 
 def note(*lines: str) -> None:

@@ -6,6 +6,7 @@ Ray and Dask tie what a program has made to its connection, and so the end of th
 from __future__ import annotations
 
 import atexit
+import contextlib
 import json
 import os
 import sys
@@ -14,14 +15,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 import _isthmus
 from isthmus_bridge import endings, executor, state
-from isthmus_bridge.drivers import current, limits, notes
+from isthmus_bridge.drivers import current, limits, notes, run_folder, written
 from isthmus_bridge.runtime import client_features
-from isthmus_bridge.shipping import folders
 from isthmus_bridge.shipping.modules import MODULES, WORKING
 from isthmus_bridge.shipping.sessions import PLANNED, tenants
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
 
     from isthmus_bridge import results
@@ -30,6 +29,15 @@ __all__ = ["main"]
 
 _ENDED: Final = PLANNED + "its driver has ended"
 _HANDLES: Final = {("distributed", "Future"), ("ray", "ObjectRef"), ("ray", "ClientObjectRef")}
+
+
+class _CommandNotes(str):
+    """The path of the notes. It is called when the program has ended, before its outcome is sent."""
+
+    __slots__ = ()
+
+    def __call__(self) -> None:
+        _report_changes()
 
 
 class DriverExecutor(executor.Executor):
@@ -47,7 +55,8 @@ class DriverExecutor(executor.Executor):
             self._notes = notes.create(os.environ[current.FOLDER])
             _await_clean_up()
             _prepare_environment(self._notes)
-            if _isthmus.run_command(str(self._notes)):
+            _announce()
+            if _isthmus.run_command(_CommandNotes(self._notes)):
                 raise state.RestoreError(_ENDED)
             current.adapter().install()
         super()._call(kind, session, function, payload, rest)
@@ -64,7 +73,7 @@ class DriverExecutor(executor.Executor):
 
     def _end_host(self) -> None:
         # An actor that is ended in order has not been stopped in its work.
-        if self._notes is not None:
+        if self._notes is not None and not notes.unfinished:
             self._notes.unlink(missing_ok=True)
         super()._end_host()
 
@@ -81,6 +90,7 @@ class DriverExecutor(executor.Executor):
             # As at the end of a program. Ray, for one, now prints the last output of its workers.
             atexit._run_exitfuncs()
             self._flush()
+            _report_changes()
         if metrics := sys.modules.get("isthmus_bridge.runtime.metric_reports"):
             metrics.reporter.flush()
         try:
@@ -93,13 +103,34 @@ class DriverExecutor(executor.Executor):
 
 def main() -> None:
     """Takes the place of `isthmus_bridge.executor.main`."""
-    tenants.write = _write_lasting
+    tenants.write = lambda _folder, files: run_folder.create(files)
     executor.main(DriverExecutor)
 
 
-def _write_lasting(folder: str, files: Mapping[str, folders.File]) -> str:  # noqa: ARG001 - see `Tenants`
-    """What a driver has deployed on its engine may need the files after its client and its worker."""
-    return folders.Folder(folders.digest(files), files).path
+def _task() -> tuple[str, int]:
+    session, sequence, attempt = _isthmus.running() or (0, 0, 0)
+    return f"{session:016x}-{sequence}", attempt
+
+
+def _announce() -> None:
+    if tenants.folder:
+        run_folder.assign(tenants.folder, *_task())
+    if tenants.current is not None and tenants.current.packages:
+        engine = os.environ[current.ENGINE].title()
+        _tell(f"{written.NOTICE}has its packages, but the workers of {engine} do not: install them there\n")
+
+
+def _report_changes() -> None:
+    try:
+        _tell(written.notice(tenants.folder, _task()[0]) if tenants.folder else "")
+    except OSError as error:
+        _tell(f"{written.NOTICE}may have changed files in its copy of working_dir: {error}\n")
+
+
+def _tell(line: str) -> None:
+    # A driver may have closed the descriptor.
+    with contextlib.suppress(OSError):
+        os.write(2, line.encode(errors="backslashreplace"))
 
 
 def _await_clean_up() -> None:
@@ -122,3 +153,5 @@ def _prepare_environment(notes_file: Path) -> None:
     os.environ.setdefault("PYTHONUNBUFFERED", "1")
     for name, folder in (("PATH", os.path.dirname(sys.executable)), ("PYTHONPATH", current.STARTUP)):
         os.environ[name] = os.pathsep.join(filter(None, [folder, os.environ.get(name)]))
+    inherited = {name: current.checksum(value) for name, value in os.environ.items()}
+    os.environ[current.INHERITED] = json.dumps(inherited)

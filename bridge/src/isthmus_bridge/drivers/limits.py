@@ -19,3 +19,20 @@ REVOKED_AT_ONCE: Final = 1_000
 """The ids in one message to Celery's workers."""
 DASK_TURN_SECONDS: Final = 0.5
 """How often a driver asks whether one with another version of its code has left Dask."""
+IDLE_SECONDS: Final = 60
+"""The folder of a driver stays at least so long without a user. What it has deployed may just be starting."""
+KEPT_SECONDS: Final = 24 * 3_600
+"""How long a folder stays whose changes nobody has fetched."""
+KEPT_FOLDERS_MAX: Final = 1_000
+KEPT_BYTES_MAX: Final = 4 << 30
+"""Of all such folders of a machine. The oldest go first, and the newest always stays."""
+PIECE_BYTES: Final = 512 << 10
+"""Files and output travel in pieces of this size, which need no object store."""
+NAMED_FILES_MAX: Final = 5
+"""How many changed files a message names."""
+ARCHIVE_BYTES_MAX: Final = 448 << 20
+"""What a driver has written goes to Ray's other machines up to this size. Ray takes 512 MiB in all."""
+DEMAND_SECONDS: Final = 2.0
+"""How often a driver asks whether Ray waits for a resource that only its `ray.init` has declared."""
+EXCHANGE_SECONDS: Final = 0.1
+"""How long `isthmus run` waits for output before it passes on input and signals."""

@@ -9,8 +9,12 @@ import fcntl
 import os
 import secrets
 from pathlib import Path
+from typing import Final
 
-__all__ = ["abandoned", "create"]
+__all__ = ["abandoned", "create", "unfinished"]
+
+unfinished: Final[set[object]] = set()
+"""The programs of this process that have not ended by themselves. With any, an actor counts as stopped."""
 
 
 def create(folder: str) -> Path:

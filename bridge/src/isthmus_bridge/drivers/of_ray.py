@@ -8,6 +8,7 @@ import os
 import signal
 import socket
 import sys
+import tempfile
 import threading
 import warnings
 from typing import Any, Final
@@ -22,7 +23,7 @@ __all__ = ["clean_up", "environment", "install"]
 _ADDRESSES: Final = "ISTHMUS_RAY_ADDRESSES"
 """The variable with the address that drivers use, and then that of the client server."""
 _IS_OWN: Final = "ISTHMUS_RAY_IS_OWN"
-"""This variable is not empty if the backend has started Ray, whose workers then see the driver's files."""
+"""This variable is not empty if the backend has started Ray, which then has only this machine."""
 _OF_NEW_CLUSTERS: Final = (
     "num_cpus", "num_gpus", "resources", "labels", "object_store_memory", "object_spilling_directory",
     "_memory", "_system_config", "_enable_object_reconstruction", "_node_name", "_node_ip_address",
@@ -77,24 +78,32 @@ def _explain_client(_: object) -> None:
 
 
 def _adapt(ray: Any) -> None:
-    usual, ours = ray.init, os.environ[_ADDRESSES].split()
+    from isthmus_bridge.drivers import ray_job
+    from isthmus_bridge.drivers.ray_demand import shortage
+
+    usual, usual_get, ours = ray.init, ray.get, os.environ[_ADDRESSES].split()
 
     @functools.wraps(usual)
     def init(address: str | None = None, **settings: Any) -> Any:
-        ignored = [name for name in _OF_NEW_CLUSTERS if settings.pop(name, None) is not None]
+        declared = {name: settings.pop(name, None) for name in _OF_NEW_CLUSTERS}
+        if ray.is_initialized() and not settings.get("allow_multiple"):
+            return usual(ours[0], **settings)
+        ignored = [name for name, value in declared.items() if value is not None]
         if (address or os.environ.get("RAY_ADDRESS")) not in {None, "auto", *ours}:
             ignored.insert(0, "address")
-        if ignored:
-            message = f"this driver joins the Ray of its cluster, so ray.init ignores {', '.join(ignored)}"
-            warnings.warn(message, RuntimeWarning, stacklevel=2)
-        given = settings.get("runtime_env") or getattr(settings.get("job_config"), "runtime_env", None)
-        if runtime_env := _with_shipped(dict(given or {})):
-            settings["runtime_env"] = runtime_env
-        context = usual(ours[0], **settings)
+        given = settings.get("runtime_env") or getattr(settings.get("job_config"), "runtime_env", None) or {}
+        with tempfile.TemporaryDirectory(prefix="isthmus-job-") as scratch:
+            is_own = bool(os.environ[_IS_OWN])
+            settings["runtime_env"] = ray_job.runtime_env(dict(given), scratch, has_one_machine=is_own)
+            context = usual(ours[0], **settings)
         current.note(ray.get_runtime_context().get_job_id())
+        lacking = shortage.declare(declared, usual_get, is_client=ours[0].startswith("ray://"))
+        for caution in _cautions(ray, ignored, lacking, has_own_folder=bool(given.get("working_dir"))):
+            warnings.warn(caution, RuntimeWarning, stacklevel=2)
         return context
 
-    waits = [_stoppable(ray.get), _stoppable(ray.wait)] if "_isthmus" in sys.modules else []
+    waits = [shortage.checking_get(ray.get), shortage.checking_wait(ray.wait)]
+    waits = list(map(_stoppable, waits)) if "_isthmus" in sys.modules else waits
     for function in (init, *waits):
         # It is pickled by this reference, which leads to Ray's own function on Ray's workers.
         function.__module__ = "ray"
@@ -131,28 +140,21 @@ def _stoppable(usual: Any) -> Any:
     return wait
 
 
-def _with_shipped(runtime_env: dict[str, Any]) -> dict[str, Any]:
-    """Add what the client has brought. The program's own entries have precedence."""
-    shipped = current.shipped()
-    variables = {name: os.environ[name] for name in shipped.variables if name in os.environ}
-    if os.environ[_IS_OWN]:
-        # As after a plain `ray.init()`, the workers run in the driver's own folder, and not in a copy.
-        variables |= runtime_env.get("env_vars") or {}
-        path = [current.STARTUP, variables.get("PYTHONPATH"), os.environ.get("PYTHONPATH")]
-        own = {"PYTHONPATH": os.pathsep.join(filter(None, path)), "ISTHMUS_START_FOLDER": os.getcwd()}
-        return runtime_env | {"env_vars": variables | own}
-    if shipped.working_dir and not runtime_env.get("working_dir"):
-        runtime_env["working_dir"] = root = shipped.working_dir
-        # Ray puts a script's own folder on the path of its workers only if there is no working_dir.
-        if inner := [os.path.relpath(one, root) for one in sys.path if one.startswith(root + os.sep)]:
-            variables["PYTHONPATH"] = os.pathsep.join([*inner, "${PYTHONPATH}"])
-    if shipped.modules:
-        names = sorted(set(os.listdir(shipped.modules)) - {"__pycache__"})
-        paths = [os.path.join(shipped.modules, name) for name in names]
-        runtime_env["py_modules"] = [*(runtime_env.get("py_modules") or ()), *paths]
-    if variables:
-        runtime_env["env_vars"] = variables | (runtime_env.get("env_vars") or {})
-    return runtime_env
+def _cautions(ray: Any, ignored: list[str], lacking: str, *, has_own_folder: bool) -> list[str]:
+    """How this job differs from one on a cluster of its own."""
+    found = []
+    if ignored:
+        has = f". That cluster has only {lacking}" if lacking else ""
+        found.append(
+            f"this driver joins the Ray of its cluster, so ray.init ignores {', '.join(ignored)}{has}"
+        )
+    shares_folder = not os.environ[_IS_OWN] and current.shipped().working_dir and not has_own_folder
+    if shares_folder and not all(_is_here(node) for node in ray.nodes() if node["Alive"]):
+        found.append(
+            "Ray's workers on other machines work in copies of this driver's folder, and files that they "
+            "write there stay there: use shared storage for those"
+        )
+    return found
 
 
 def clean_up(_name: str, notes: list[str]) -> None:

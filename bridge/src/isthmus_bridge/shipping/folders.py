@@ -1,7 +1,7 @@
 """Keeps the files of clients on this machine, below one root for all executors of a user.
 
 Shipped code is in a folder that the worker names and removes; see `CodeFolders.swift`. Files that have to
-outlast their client, such as those of a driver, are in one folder for each content.
+outlast their client, such as those of a pipeline, are in one folder for each content.
 
 Changes are made under a lock on the root. A process holds a shared lock on each folder that it uses, and the
 system releases it however the process ends.
@@ -25,6 +25,7 @@ __all__ = [
     "ROOT",
     "File",
     "Folder",
+    "check_names",
     "digest",
     "is_as_sent",
     "locked_root",
@@ -70,7 +71,7 @@ def digest(files: Mapping[str, File]) -> str:
     """Identifies these files. Raises `ValueError` for a name that would leave their folder."""
     import hashlib
 
-    _check_names(files)
+    check_names(files)
     whole = hashlib.sha256()
     for name, (content, is_executable) in sorted(files.items()):
         whole.update(b"%s\0%d %d\0" % (os.fsencode(name), is_executable, len(content)))
@@ -78,7 +79,8 @@ def digest(files: Mapping[str, File]) -> str:
     return whole.hexdigest()[:32]
 
 
-def _check_names(names: Iterable[str]) -> None:
+def check_names(names: Iterable[str]) -> None:
+    """Raise `ValueError` for a name that would leave its folder."""
     for name in names:
         if "\0" in name or not {"", ".", ".."}.isdisjoint(name.split("/")):
             raise ValueError(f"{name!r} is not a name inside the folder of the code")
@@ -89,7 +91,7 @@ def write_for_worker(folder: str, files: Mapping[str, File]) -> str:
 
     They all get one time of modification in the past. By that, the worker tells what tasks have changed.
     """
-    _check_names(files)
+    check_names(files)
     path = os.path.join(ROOT, folder)
     with locked_root():
         os.makedirs(path, 0o700, exist_ok=True)

@@ -11,11 +11,13 @@ from isthmus_bridge.runtime import path_order
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-__all__ = ["MODULES", "WORKING", "enter"]
+__all__ = ["EMPTY", "MODULES", "WORKING", "enter"]
 
 WORKING: Final = "working_dir"
 MODULES: Final = "py_modules"
 """The two folders of shipped code. Both are on the import path, in this order."""
+EMPTY: Final = ".isthmus-empty"
+"""A file with this name stands for its folder, which may be empty. Only drivers get such files."""
 
 _SUFFIXES: Final = (".py", ".pyc", ".so")
 

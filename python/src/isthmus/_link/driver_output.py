@@ -14,6 +14,17 @@ from .._protocol import wire
 _STREAMS: Final = {wire.PART_STDOUT: "stdout", wire.PART_STDERR: "stderr"}
 #: The beginning of an outcome's output that was too long.
 _CUT: Final = rb"\[(\d+) bytes before this were not kept\]\n"
+#: Begins with `isthmus_bridge.drivers.written.NOTICE`. The program's last line may lack its end.
+_NOTICE: Final = rb"isthmus: (this driver [^\n]*)"
+
+
+def notices(raw: RawOutcome) -> list[str]:
+    """What the executor says about a driver, such as that files have stayed on its machine."""
+    details, parts = decode(raw)
+    if wire.REASONS[details.head.reason] == "dependencyFailed":
+        return []
+    errors = b"".join(bytes(payload.data) for kind, payload in parts if kind == wire.PART_STDERR)
+    return [line.decode(errors="replace") for line in re.findall(_NOTICE, errors)]
 
 
 class DriverOutput:

@@ -21,12 +21,14 @@ from .._ledger import (
     has_failed,
     is_unfetched,
     keep_call,
+    label_of,
     outcome_lock,
     settle,
 )
 from .._outcomes import RawOutcome
 from .._protocol import wire
 from ..future import comes_back
+from .driver_output import notices
 from .fallbacks import Fallbacks
 from .lost_values import allow_tries
 from .output import Forwarder
@@ -211,6 +213,9 @@ class Receiver:
                 return
         if self.forwarder is not None:
             self.forwarder.arrived(future, raw)
+        elif label_of(future)[1].drives is not None:
+            for notice in notices(raw):
+                self._fallbacks.warn(notice)
         state = CANCELLED_AND_NOTIFIED if head.status == _STATUS_CANCELLED else FINISHED
         if head.status:
             keep_call(future, state)

@@ -1,0 +1,1 @@
+"""Has the `sitecustomize` that drivers upload for the workers of Ray."""

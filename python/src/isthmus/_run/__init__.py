@@ -1,0 +1,1 @@
+"""The command `isthmus run`, which runs a program as a driver."""
