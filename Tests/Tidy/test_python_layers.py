@@ -91,8 +91,8 @@ def is_own(node: ast.Attribute) -> bool:
     return isinstance(node.value, ast.Name) and node.value.id in {"self", "cls"}
 
 
-#: Attributes of objects of pandas and asyncio that have the same names as some of the bridge.
-OF_LIBRARIES = {"template._values", "asyncio.Handle._run"}
+#: Attributes of objects of pandas, asyncio and `_socket` that have the same names as some of the bridge.
+OF_LIBRARIES = {"template._values", "asyncio.Handle._run", "self._socket._accept"}
 
 
 class Facts(NamedTuple):

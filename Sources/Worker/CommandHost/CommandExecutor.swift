@@ -19,8 +19,8 @@ package struct CommandExecutor {
     /// Sessions whose initializer has failed, with the reason.
     private var broken: [SessionID: String] = [:]
     private var environment = inheritedEnvironment()
-    /// For a driver: what to do, before the outcome is sent, if its program has ended by itself.
-    private var driverExited: (() -> Void)?
+    /// For a driver: what to do, before the outcome is sent, if its program has ended without being stopped.
+    private var driverExited: ((_ program: String, _ status: Int) -> Void)?
 
     package init(_ channel: ExecutorChannel) throws(ExecutorError) {
         self.channel = channel
@@ -55,8 +55,11 @@ package struct CommandExecutor {
     }
 
     /// Runs the one attempt of a Python executor that drives an engine, in its folder and environment.
+    ///
+    /// - Parameter exited: gets the exit status, which is negative for a signal.
     package mutating func drive(
-        _ attempt: ReceivedAttempt, calling function: ReceivedFunction, exited: @escaping () -> Void
+        _ attempt: ReceivedAttempt, calling function: ReceivedFunction,
+        exited: @escaping (_ program: String, _ status: Int) -> Void
     ) {
         channel.onStop { [wake] _, _ in wake.event.signal() }
         driverExited = exited
@@ -145,7 +148,7 @@ package struct CommandExecutor {
                     "The processes of its worker on \(hostName()) got signal \(signal) while "
                         + "\(invocation.program) ran, as at the end of a batch job.")
             }
-            if (0..<128).contains(status.number) { driverExited?() }
+            driverExited?(invocation.program, status.number)
             if invocation.checksStatus, status != .code(0) {
                 throw .failed(invocation.program, status, errors: errors)
             }

@@ -53,9 +53,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
             )
         check_address(asked.scheduler, keys, is_awaited=True)
         backend = load(_change_python(asked.address, sys.argv[1:] if arguments is None else arguments))
-        channel = SchedulerChannel(partial(search_at, asked.scheduler, keys), _about(asked))
-        channel.serve_drivers = DriverWorker(asked, backend).keep_running
-        _heed_signals(channel)
+        drivers = DriverWorker(asked, backend)
+        channel = SchedulerChannel(partial(search_at, asked.scheduler, keys), _about(asked), drivers)
+        _heed_signals(channel, drivers.drain_seconds)
         threading.Thread(target=channel.keep_alive, name="isthmus heartbeats", daemon=True).start()
         if asked.embedded:
             threading.Thread(target=_end_with, args=(os.getppid(),), daemon=True).start()
@@ -117,8 +117,8 @@ def _about(asked: argparse.Namespace) -> dict[str, wire.FieldValue]:
     }
 
 
-def _heed_signals(channel: SchedulerChannel) -> None:
-    seconds = [0.0, limits.DRAIN_SECONDS]
+def _heed_signals(channel: SchedulerChannel, drain_seconds: float) -> None:
+    seconds = [0.0, drain_seconds]
 
     def on_signal(_signal: int, _frame: Any) -> None:
         channel.drain(seconds.pop() if len(seconds) > 1 else 0.0)

@@ -318,8 +318,10 @@ package struct WorkerOptions: ParsableArguments {
         guard let python = try python.choose() else {
             throw CommandFailure("--backend needs a Python: leave --no-python out", code: .usage)
         }
-        let worker =
+        var worker =
             try (own?.cluster ?? [executablePath()]) + ["worker"] + (showOutput ? ["--show-output"] : [])
+        // The backend reads it there too, and keeps its engine for so long.
+        if let drainTimeout { worker.append("--drain-timeout=\(Double(drainTimeout.nanoseconds) / 1e9)") }
         return try backend.map { address in
             try BackendService(
                 address: address, python: python, executor: own?.command, worker: worker,

@@ -13,7 +13,7 @@ import _isthmus
 from isthmus_bridge import cancellation
 from isthmus_bridge.debugging import messages
 from isthmus_bridge.debugging.channel import Console, Unanswered, report_passed
-from isthmus_bridge.debugging.stacks import is_of_bridge
+from isthmus_bridge.debugging.frames import is_of_bridge
 from isthmus_bridge.runtime import guests, task_end
 
 if TYPE_CHECKING:

@@ -63,6 +63,25 @@ class Supervisor:
         )  # fmt: skip
         self._settings, self._started_at = settings, time.monotonic()
 
+    def drain(self) -> bool:
+        """Let running drivers finish, and start no others. Returns whether the process still runs."""
+        process = self._process
+        if process is None or process.stdin is None or process.poll() is not None:
+            return False
+        # It reads one byte. A second would count as the end of its input.
+        if self._settings is not None:
+            self._settings = None
+            with contextlib.suppress(BrokenPipeError):
+                os.write(process.stdin.fileno(), b"!")
+        return True
+
+    def stop(self) -> None:
+        """Call it before the engine ends, or its drivers would fail instead of starting again."""
+        if self._process is not None and self._process.stdin is not None:
+            self._process.stdin.close()
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self._process.wait(limits.STOP_SECONDS if self._owns_engine else 0)
+
     def has_drivers(self) -> bool:
         """Whether a driver of this engine runs under a supervisor of this process or of a sibling."""
         with contextlib.suppress(FileNotFoundError):
@@ -100,6 +119,10 @@ def _serve(command: list[str], folder: str, cleaners: ThreadPoolExecutor, *, own
             worker.communicate()
             worker, started_at = subprocess.Popen(command, stdin=subprocess.PIPE), time.monotonic()
         sweep()
+    if os.read(sys.stdin.fileno(), 1):
+        worker.terminate()
+        while worker.poll() is None and not select.select([sys.stdin], [], [], limits.LOOK_SECONDS)[0]:
+            sweep()
     try:
         worker.communicate(timeout=limits.STOP_SECONDS)
     except subprocess.TimeoutExpired:

@@ -25,6 +25,7 @@ from .._engine.waker import Waker
 from .._protocol import wire
 from .._transport.search import Search
 from .attempts import WorkerSession
+from .drivers import DriverWorker
 from .link import Ended, WorkerLink
 
 _logger: Final = logging.getLogger("isthmus.backend")
@@ -33,8 +34,14 @@ _logger: Final = logging.getLogger("isthmus.backend")
 class SchedulerChannel:
     """A `driver.Channel` to a scheduler. `about` contains the fields of the hello, except the slots."""
 
-    def __init__(self, make_search: Callable[[], Search], about: dict[str, wire.FieldValue]) -> None:
+    def __init__(
+        self,
+        make_search: Callable[[], Search],
+        about: dict[str, wire.FieldValue],
+        drivers: DriverWorker | None = None,
+    ) -> None:
         self._make_search = make_search
+        self._drivers = drivers
         self._about = about | {"life": secrets.randbits(64)}
         self._sessions: list[WorkerSession] = []
         """The oldest comes first."""
@@ -58,13 +65,11 @@ class SchedulerChannel:
         """While the engine is unavailable: the time at which its calls are given up."""
         self._leave_at = math.inf
         """After `drain`: the time at which the worker leaves even with unfinished calls."""
-        self.serve_drivers: Callable[[str], None] = lambda _: None
-        """Called with the scheduler's address in each turn in which it wants the driver worker."""
         self.is_dismissed = False
         """Whether an operator has drained the worker."""
 
     def drain(self, seconds: float) -> None:
-        """Return unstarted calls, let the others finish within this time, then stop."""
+        """Return unstarted calls, let the others and the drivers finish within this time, then stop."""
         self._leave_at = min(self._leave_at, time.monotonic() + seconds)
         self.wake()
 
@@ -74,7 +79,11 @@ class SchedulerChannel:
 
     def next(self, room: int, seconds: float) -> Sequence[Work] | None:
         """See `driver.Channel`."""
-        if self._leave_at < math.inf and not self._sessions:
+        is_leaving, drivers = self._leave_at < math.inf, self._drivers
+        has_drivers = drivers and is_leaving and time.monotonic() < self._leave_at and drivers.drain()
+        if is_leaving and not self._sessions and not has_drivers:
+            if drivers:
+                drivers.stop()
             return None
         with self._lock:
             self._uploading = []
@@ -82,8 +91,9 @@ class SchedulerChannel:
             if not self._work and not (room > 0 and any(one.has_waiting for one in self._sessions)):
                 self._sleep(seconds)
                 self._turn()
-        if self._health.is_ready and self._sessions and self._sessions[-1].wants_drivers:
-            self.serve_drivers(self._sessions[-1].link.channel.address)
+        is_wanted = self._health.is_ready and self._sessions and self._sessions[-1].wants_drivers
+        if drivers and is_wanted and not is_leaving:
+            drivers.keep_running(self._sessions[-1].link.channel.address)
         work = self._work.copy()
         self._work.clear()
         for session in self._sessions:
@@ -181,7 +191,7 @@ class SchedulerChannel:
 
     def _dismiss(self) -> None:
         self.is_dismissed = True
-        self.drain(limits.DRAIN_SECONDS)
+        self.drain(self._drivers.drain_seconds if self._drivers else limits.DRAIN_SECONDS)
 
     def _explain_absence(self, why: str) -> None:
         self._end_notice()

@@ -11,6 +11,8 @@ from typing import Final
 from isthmus_bridge.backends.base import Backend
 from isthmus_bridge.drivers.supervisor import Supervisor
 
+from .._base import limits
+
 _logger: Final = logging.getLogger("isthmus.backend")
 
 
@@ -25,6 +27,17 @@ class DriverWorker:
         self._command = given or [sys.executable, "-m", "isthmus", "worker"]
         self._command += ["--keys", asked.keys] if asked.keys else []
         self._command += [f"--label={label}" for label in asked.label]
+        timeouts = [word.partition("=")[2] for word in given if word.startswith("--drain-timeout=")]
+        self.drain_seconds = float(timeouts[0]) if timeouts else limits.DRAIN_SECONDS
+        """The `--drain-timeout` of the process that has started this one."""
+
+    def drain(self) -> bool:
+        """Let running drivers finish. Returns whether some may still need the engine."""
+        return self._supervisor.drain()
+
+    def stop(self) -> None:
+        """Stop the drivers at once. They run again elsewhere, as after the loss of any worker."""
+        self._supervisor.stop()
 
     def keep_running(self, leader: str) -> None:
         """Call it often while the engine is ready and the scheduler at `leader` has welcomed the backend."""

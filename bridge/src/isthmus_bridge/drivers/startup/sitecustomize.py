@@ -52,14 +52,32 @@ def _adapt(engine):
         os._exit(1)
 
 
+def _tell_stacks():
+    # type: () -> None
+    import importlib.util
+
+    # This Python may have another release of the package, so ours does not stay in `sys.modules`.
+    known = set(sys.modules)
+    spec = importlib.util.spec_from_file_location("isthmus_bridge", os.path.join(_BRIDGE, "__init__.py"))
+    assert spec is not None
+    sys.modules.setdefault(spec.name, importlib.util.module_from_spec(spec))
+    try:
+        importlib.import_module("isthmus_bridge.debugging.listener").start()
+    except ImportError:
+        # The program matters more, and `isthmus stack` says that it tells none.
+        return
+    finally:
+        for name in set(sys.modules) - known:
+            if name.startswith(spec.name):
+                del sys.modules[name]
+
+
 def _start():
     # type: () -> None
     _order_path()
-    # A worker of Ray gets this variable. It stays in a working_dir that the program has given to Ray.
-    start = os.environ.pop("ISTHMUS_START_FOLDER", "")
-    if start and "working_dir_files" not in os.getcwd():
-        os.chdir(start)
     _import_hidden()
+    if "ISTHMUS_DRIVER_NOTES" in os.environ and sys.hexversion >= 0x03080000:
+        _tell_stacks()
     engine = os.environ.get("ISTHMUS_DRIVES")
     if engine and "ISTHMUS_DRIVER_NOTES" in os.environ and sys.version_info.major > 2:
         _adapt(engine)
