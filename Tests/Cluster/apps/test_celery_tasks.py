@@ -218,6 +218,20 @@ def test_a_monitor_gets_the_events_of_its_routing_key(bakery):
             captured.close()
 
 
+def test_a_cancelled_queue_waits_for_the_next_worker(bakery, shared):
+    control, node = bakery.app.control, f"isthmus@{socket.gethostname()}"
+    assert control.cancel_consumer("dough", reply=True) == [{node: {"ok": "no longer consuming from dough"}}]
+    result = bakery.bake.apply_async(queue="dough")
+    bakery.clock.delay().get(PATIENCE)
+    shared.expected_dead.add("next")
+    worker = shared.worker(name="next")
+    try:
+        assert result.get(PATIENCE)[1] == worker.pid
+    finally:
+        worker.terminate()
+        worker.wait(PATIENCE)
+
+
 def test_purge(bakery):
     bakery.clock.apply_async(countdown=3600)
     assert bakery.app.control.purge() == 1
@@ -245,8 +259,8 @@ def test_what_needs_celerys_workers_is_refused_by_name(bakery, shared):
     app = bakery.app
     for name, use in {
         "'pool_grow'": app.control.pool_grow,
-        "'scheduled'": app.control.inspect().scheduled,
-        "worker_send_task_events": app.control.disable_events,
+        "isthmus drain": app.control.shutdown,
+        "task_queues": lambda: app.control.add_consumer("celery", exchange="other"),
         "destination": lambda: app.control.revoke("id", destination=["celery@host"]),
         "Broadcast": lambda: bakery.clock.apply_async(queue="all"),
         "worker_direct": lambda: bakery.clock.apply_async(queue="celery@host.dq2"),

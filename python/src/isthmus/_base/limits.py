@@ -201,9 +201,7 @@ ROOM_CHECK_SECONDS: Final = 0.25
 ROOM_ANSWER_SECONDS: Final = 5.0
 
 #: Advice for a refused key.
-KEY_ADVICE: Final = (
-    "Is the key on the scheduler's list (`authorized` in the folder of its --keys, read when it starts)?"
-)
+KEY_ADVICE: Final = "Is the key on the scheduler's list (`authorized` in the folder of its --keys)?"
 
 # Queues, topics and the other services.
 #: The scheduler has the same limit. Messages are kept in its memory and written to its store.
@@ -477,7 +475,12 @@ CELERY_RELEASE_RETRIES: Final = 1_000
 #: Celery's own defaults: the pause between a node's heartbeats, and the wait for its answer.
 CELERY_HEARTBEAT_SECONDS: Final = 2.0
 CELERY_ANSWER_SECONDS: Final = 1.0
-#: An executor believes for so long that events are on or off, and a change waits for so long.
+#: An executor believes for so long that remote control has changed nothing, and a change waits for so long.
 CELERY_EVENTS_POLL_SECONDS: Final = 0.5
+#: The largest rate or time limit that remote control sets. Its millionths have to fit into a counter.
+CELERY_LIMIT_MAX: Final = 10**9
+#: The scheduler's `peekedMessagesMax` and `listedNamesMax`, which bound the lists of `celery inspect`.
+CELERY_PEEKED_MAX: Final = 1_000
+CELERY_LISTED_MAX: Final = 10_000
 #: Each task copies its arguments for `inspect active`. Those of a larger message are shown as text.
 CELERY_ACTIVE_BYTES_MAX: Final = 16 << 10

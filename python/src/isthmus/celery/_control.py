@@ -1,10 +1,11 @@
-"""`app.control`: revocations, inspection and events. What would change a worker of Celery is refused."""
+"""`app.control`: inspection, revocations, limits, events and queues. Each machine replies as a node."""
 
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable
-from functools import partial
+from dataclasses import dataclass
 from signal import Signals
 from typing import Any, Final
 
@@ -16,11 +17,31 @@ from kombu.matcher import match
 
 from .. import Client
 from .._base import limits
-from . import _inspection, _marks
+from . import _changes, _checks, _events, _inspection, _marks
+from ._inspection import Machine
 from ._link import Link, link_of
 from ._settings import NotSupported
 
-_FOR_THE_CLUSTER: Final = ("revoke", "revoke_by_stamped_headers", "enable_events", "disable_events")
+#: Names of earlier releases of Celery, which its workers still know.
+_ALIASES: Final = {
+    **{f"dump_{name}": name for name in ("conf", "reserved", "active", "revoked")},
+    "dump_schedule": "scheduled",
+    "dump_tasks": "registered",
+}
+_REFUSED: Final = {
+    **dict.fromkeys(("pool_grow", "pool_shrink"), "start or drain a worker, or change its --slots"),
+    "autoscale": "start the scheduler with --autoscale",
+    "shutdown": "these workers may run other tasks too, so stop them with `isthmus drain`",
+    "election": "use a lock of Isthmus",
+    "hello": "the scheduler keeps the revocations, and `inspect revoked` lists them",
+}
+#: These cannot leave a machine out.
+_FOR_THE_CLUSTER: Final = ("revoke", "terminate", "revoke_by_stamped_headers", "pool_restart")
+#: Stands for the machines while there are none, since these commands have their effect all the same.
+_CLUSTER: Final = "isthmus"
+
+Replies = dict[str, Any]
+"""By host."""
 
 
 def replace_control(link: Link) -> None:
@@ -37,28 +58,35 @@ class Control(control.Control):  # type: ignore[misc]
         link = link_of(self.app)
         if link is None:
             raise NotSupported("this is a copy of an app: call isthmus.celery.install for it too")
-        if command in _inspection.COMMANDS:
-            wanted = partial(_name_of, maybe_list(destination), options)
-            replies = link.ask(partial(_inspect, link, wanted, command, arguments or {}, options))
-        elif command == "heartbeat":
-            # A monitor asks for this at its start, and `_events` begins with one anyway.
-            replies = []
-        elif command not in _FOR_THE_CLUSTER:
+        command = _ALIASES.get(command, command)
+        if command in _REFUSED:
             raise NotSupported(
-                f"the remote control command {command!r} needs Celery's workers: use `isthmus nodes`, "
-                "`isthmus tasks`, `isthmus queues` or the dashboard"
+                f"the remote control command {command!r} needs Celery's workers: {_REFUSED[command]}"
             )
-        elif destination or options.get("pattern"):
-            raise NotSupported(f"{command} applies to the whole cluster, so it takes no destination")
-        elif command.endswith("_events"):
-            replies = [{"isthmus": {"ok": _switch_events(link, is_on=command == "enable_events")}}]
-        else:
-            replies = [{"isthmus": {"ok": _revoke(link, {**(arguments or {}), **options})}}]
+        if command == "heartbeat" and options.get("channel"):
+            # A monitor asks for this at its start, and `_events` begins with one anyway.
+            return [] if options.get("reply") else None
+        extra = {name: value for name, value in options.items() if name not in _OF_BROADCAST}
+        given = {**(arguments or {}), **extra}
+        replies = link.ask(lambda client: _run(link, client, command, given, destination, options))
         if not options.get("reply"):
             return None
         for reply in replies if options.get("callback") else ():
             options["callback"](reply)
         return replies
+
+
+#: The keywords of `broadcast` that are no arguments of the command.
+_OF_BROADCAST: Final = (
+    "connection",
+    "reply",
+    "timeout",
+    "limit",
+    "callback",
+    "channel",
+    "pattern",
+    "matcher",
+)
 
 
 def _name_of(destinations: list[str] | None, options: dict[str, Any], host: str) -> str | None:
@@ -70,44 +98,229 @@ def _name_of(destinations: list[str] | None, options: dict[str, Any], host: str)
     return None
 
 
-def _inspect(
+@dataclass
+class _Order:
+    """A command on its way to some machines."""
+
+    link: Link
+    client: Client
+    machines: dict[str, Machine]
+    arguments: dict[str, Any]
+    timeout: float
+    #: Whether it names no destination, and so is also for machines that join later.
+    is_for_all: bool
+    has_reply: bool
+
+    @property
+    def app(self) -> str:
+        return self.link.settings["app"]
+
+    def reply(self, value: Any) -> Replies:
+        return dict.fromkeys(self.machines, value)
+
+    def change(self, host: str, values: dict[tuple[str, ...], int]) -> None:
+        _changes.write(self.client, self.app, self.machines[host].workers, values)
+
+
+def _run(
     link: Link,
-    name_of: Callable[[str], str | None],
+    client: Client,
     command: str,
     arguments: dict[str, Any],
+    destination: Any,
     options: dict[str, Any],
-    client: Client,
-) -> list[dict[Any, Any]]:
-    asked = {host: one for host, one in _inspection.machines(link, client).items() if name_of(host)}
+) -> list[dict[str, Any]]:
+    is_for_all, has_reply = not destination and not options.get("pattern"), bool(options.get("reply"))
+    is_blind = command in _FOR_THE_CLUSTER and is_for_all and not has_reply
+    found = {} if is_blind else _inspection.machines(link, client)
+    names = {host: name for host in found if (name := _name_of(maybe_list(destination), options, host))}
+    if command in _FOR_THE_CLUSTER and not is_for_all and (not names or len(names) < len(found)):
+        raise NotSupported(f"{command} applies to the whole cluster: name no destination, or all machines")
+    asked = {host: found[host] for host in names}
+    if not asked and is_for_all and command in (*_FOR_THE_CLUSTER, "enable_events", "disable_events"):
+        asked, names = {_CLUSTER: Machine()}, {_CLUSTER: _CLUSTER}
     timeout = options.get("timeout") or limits.CELERY_ANSWER_SECONDS
-    answers = _inspection.answers(link, client, asked, command, arguments, timeout)
-    return [{name_of(host): answer} for host, answer in answers.items()][: options.get("limit") or None]
+    order = _Order(link, client, asked, arguments, timeout, is_for_all, has_reply)
+    try:
+        if command in _COMMANDS:
+            replies = _COMMANDS[command](order)
+        else:
+            replies = _inspection.answers(link, client, asked, command, arguments, timeout)
+    except (LookupError, TypeError, ValueError) as error:
+        # Celery's worker replies so to wrong arguments. Without a reply, only its log would tell.
+        if not has_reply:
+            raise
+        replies = order.reply({"error": repr(error)})
+    return [{names[host]: reply} for host, reply in replies.items()][: options.get("limit") or None]
 
 
-def _switch_events(link: Link, *, is_on: bool) -> str:
-    if link.app.conf.worker_send_task_events:
-        if not is_on:
-            raise NotSupported("disable_events only undoes enable_events: turn worker_send_task_events off")
-        return "task events already enabled"
-    state = "enabled" if is_on else "disabled"
-    if (
-        link.ask(lambda client: client.counter(_marks.of_events(link.settings["app"])).set(int(is_on)))
-        == is_on
-    ):
-        return f"task events already {state}"
-    time.sleep(limits.CELERY_EVENTS_POLL_SECONDS)
-    return f"task events {state}"
+def _mark_revoked(order: _Order, marks: list[str]) -> None:
+    """If a reply is to name the terminated tasks, this first notes in the machines what they run."""
+    signal = 0
+    if order.arguments.get("terminate"):
+        name = order.arguments.get("signal") or "TERM"
+        try:
+            signal = int(Signals(platforms.signals.signum(name)))
+        except AttributeError:
+            raise ValueError(f"there is no signal {name!r}") from None
+        if order.has_reply:
+            _inspection.ask_guards(order.link, order.client, order.machines, "active", order.timeout)
+    _marks.revoke(order.client, marks, signal)
 
 
-def _revoke(link: Link, arguments: dict[str, Any]) -> str:
-    signal = platforms.signals.signum(arguments.get("signal") or "TERM") if arguments.get("terminate") else 0
-    ids, stamps = list(maybe_list(arguments.get("task_id")) or []), arguments.get("headers") or {}
-    marks = [*map(_marks.of_id, ids), *_marks.of_stamps(stamps)]
-    link.ask(lambda client: _marks.revoke(client, marks, int(signal and Signals(signal))))
-    backend = link.app.backend
+def _revoke(order: _Order) -> Replies:
+    ids, backend = list(maybe_list(order.arguments["task_id"]) or []), order.link.app.backend
+    _mark_revoked(order, [*map(_marks.of_id, ids), *map(_marks.listed, ids)])
     # The message may not be due for days, and `get` should not wait for that.
     for task_id in [] if isinstance(backend, DisabledBackend) else ids:
         if backend.get_state(task_id) in (states.PENDING, states.RETRY):
             backend.mark_as_revoked(task_id, reason="revoked")
-    what = f"headers {stamps}" if stamps else f"tasks {ids}"
-    return f"{what} flagged as revoked" + ("" if signal else ", but not terminated")
+    if not order.arguments.get("terminate"):
+        return order.reply({"ok": f"tasks {set(ids)} flagged as revoked"})
+    replies = {}
+    for host, machine in order.machines.items():
+        hit = [one["id"] for one in machine.active(is_safe=True) if one["id"] in ids]
+        replies[host] = {"ok": f"terminate: {', '.join(hit) or 'tasks unknown'}"}
+    return replies
+
+
+def _terminate(order: _Order) -> Replies:
+    order.arguments["terminate"] = True
+    return _revoke(order)
+
+
+def _revoke_stamped(order: _Order) -> Replies:
+    headers = order.arguments["headers"]
+    # The command line passes its words.
+    if isinstance(headers, (list, tuple)):
+        if not all("=" in word for word in headers):
+            raise ValueError(f"headers have the form NAME=VALUE, not {headers!r}")
+        headers = dict(word.split("=", 1) for word in headers)
+    _mark_revoked(order, _marks.of_stamps(headers))
+    if not order.arguments.get("terminate"):
+        return order.reply({"ok": f"headers {headers} flagged as revoked, but not terminated"})
+    replies = {}
+    for host, machine in order.machines.items():
+        running, hit = {mark for one in machine.reports for mark in one.get("marks", ())}, defaultdict(set)
+        for header, values in headers.items():
+            for value in maybe_list(values) or ():
+                if running.intersection(_marks.of_stamps({header: value})):
+                    hit[header].add(value)
+        replies[host] = {"ok": f"headers {hit} revoked" if hit else f"headers {headers} were not terminated"}
+    return replies
+
+
+def _set_limits(order: _Order, values: dict[str, int], success: str) -> Replies:
+    name, replies = order.arguments["task_name"], {}
+    known = _inspection.answers(order.link, order.client, order.machines, "registered", {}, order.timeout)
+    for host in order.machines:
+        # A machine that is too busy to load the app cannot tell.
+        if host in known and name not in (one.partition(" [")[0] for one in known[host]):
+            replies[host] = {"error": "unknown task"}
+        else:
+            order.change(host, {(attribute, name): value for attribute, value in values.items()})
+            replies[host] = {"ok": success}
+    time.sleep(limits.CELERY_EVENTS_POLL_SECONDS)
+    return replies
+
+
+def _rate_limit(order: _Order) -> Replies:
+    limit = order.arguments["rate_limit"]
+    try:
+        value = _changes.of_rate(limit)
+    except ValueError as error:
+        if not order.has_reply:
+            raise
+        return order.reply({"error": f"Invalid rate limit string: {error!r}"})
+    success = "new rate limit set successfully" if limit else "rate limit disabled successfully"
+    return _set_limits(order, {"rate_limit": value}, success)
+
+
+def _time_limit(order: _Order) -> Replies:
+    soft, hard = (_changes.of_seconds(order.arguments.get(one)) for one in ("soft", "hard"))
+    return _set_limits(order, {"soft_time_limit": soft, "time_limit": hard}, "time limits set successfully")
+
+
+def _switch_events(order: _Order, *, is_on: bool) -> Replies:
+    client, by_setting = order.client, bool(order.link.app.conf.worker_send_task_events)
+
+    def differing() -> list[str]:
+        return [
+            host
+            for host, one in order.machines.items()
+            if _changes.has_events(client, order.app, one.workers, by_setting=by_setting) != is_on
+        ]
+
+    changed = differing()
+    if order.is_for_all:
+        client.counter(_marks.of_events(order.app)).set(int(is_on))
+    if changed:
+        for host in differing():
+            order.change(host, {("events",): _changes.ON if is_on else _changes.OFF})
+        time.sleep(limits.CELERY_EVENTS_POLL_SECONDS)
+    state = "enabled" if is_on else "disabled"
+    return {
+        host: {"ok": f"task events {state}" if host in changed else f"task events already {state}"}
+        for host in order.machines
+    }
+
+
+def _heartbeat(order: _Order) -> Replies:
+    _inspection.ask_guards(order.link, order.client, order.machines, "stats", order.timeout)
+    topic = order.client.topic(order.link.app.conf.event_exchange)
+    for host, machine in order.machines.items():
+        topic.publish(_events.of_machine("worker-heartbeat", host, machine)).result()
+    return order.reply(None)
+
+
+def _switch_queue(order: _Order, queue: str, value: int) -> None:
+    _checks.check_queue(queue)
+    sessions = {one.session for machine in order.machines.values() for one in machine.workers}
+    before = _changes.cancelled(order.client, order.app, queue)
+    # This comes first: if the scheduler refuses it, no sender may repeat it.
+    order.link.serve(order.client, queue, before | sessions if value == _changes.OFF else before - sessions)
+    for host in order.machines:
+        order.change(host, {("queue", queue): value})
+
+
+def _cancel_consumer(order: _Order) -> Replies:
+    queue = order.arguments["queue"]
+    _switch_queue(order, queue, _changes.OFF)
+    return order.reply({"ok": f"no longer consuming from {queue}"})
+
+
+def _add_consumer(order: _Order) -> Replies:
+    queue, known = order.arguments["queue"], order.link.app.amqp.queues
+    declared = known.get(queue) or known.new_missing(queue)
+    for name, value in {"exchange": declared.exchange.name, "routing_key": declared.routing_key}.items():
+        if order.arguments.get(name) not in (None, value):
+            raise NotSupported(f"add_consumer cannot change the {name} of {queue!r}: put it in task_queues")
+    _switch_queue(order, queue, _changes.ON)
+    return {
+        host: {"ok": f"add consumer {queue}"}
+        if any(_inspection.serves(order.link, node, queue) for node in machine.workers)
+        else {"error": f"this machine lacks the labels or resources that install() names for {queue!r}"}
+        for host, machine in order.machines.items()
+    }
+
+
+def _restart_pool(order: _Order) -> Replies:
+    if not order.link.app.conf.worker_pool_restarts:
+        raise ValueError("Pool restarts not enabled")
+    order.client.restart_all_executors()
+    return order.reply({"ok": "reload started"})
+
+
+_COMMANDS: Final[dict[str, Callable[[_Order], Replies]]] = {
+    "revoke": _revoke,
+    "terminate": _terminate,
+    "revoke_by_stamped_headers": _revoke_stamped,
+    "rate_limit": _rate_limit,
+    "time_limit": _time_limit,
+    "enable_events": lambda order: _switch_events(order, is_on=True),
+    "disable_events": lambda order: _switch_events(order, is_on=False),
+    "heartbeat": _heartbeat,
+    "cancel_consumer": _cancel_consumer,
+    "add_consumer": _add_consumer,
+    "pool_restart": _restart_pool,
+}

@@ -69,16 +69,17 @@ class Feed:
             found = _inspection.machines(self._link, self._client)
             _inspection.ask_guards(self._link, self._client, found, "stats", limits.CELERY_ANSWER_SECONDS)
             for host in known - found.keys():
-                yield _of_machine("worker-offline", host, _inspection.Machine())
+                yield of_machine("worker-offline", host, _inspection.Machine())
             for host, machine in found.items():
                 if host not in known:
-                    yield _of_machine("worker-online", host, machine)
-                yield _of_machine("worker-heartbeat", host, machine)
+                    yield of_machine("worker-online", host, machine)
+                yield of_machine("worker-heartbeat", host, machine)
             known = set(found)
             self._closed.wait(limits.CELERY_HEARTBEAT_SECONDS)
 
 
-def _of_machine(kind: str, host: str, machine: _inspection.Machine) -> dict[str, Any]:
+def of_machine(kind: str, host: str, machine: _inspection.Machine) -> dict[str, Any]:
+    """An event of a node."""
     event: dict[str, Any] = Event(
         kind,
         hostname=f"isthmus@{host}",

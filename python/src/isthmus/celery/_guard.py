@@ -182,6 +182,7 @@ class _Watcher:
                 "uptime": round(time.monotonic() - facts["start"]),
                 "loadavg": [round(one, 2) for one in os.getloadavg()],
                 "active": task and task.about,
+                "marks": task.marks if task else [],
                 "total": self._total,
                 "registered": facts["registered"] if command == "registered" else [],
             }

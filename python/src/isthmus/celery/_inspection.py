@@ -15,15 +15,20 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 from uuid import uuid4
 
+from celery.utils.functional import maybe_list
 from kombu.utils import json
 
 from .. import Client, NodeInfo, wait
 from .._base import limits
 from .._services.nodes import session_label
+from . import _changes, _listings
 from ._guard import answers_topic, questions_topic
 from ._link import Link
 
-COMMANDS: Final = ("ping", "active", "registered", "stats", "active_queues", "conf", "report")
+#: The other commands, also the app's own, need an executor.
+_WITHOUT_SLOT: Final = (
+    "ping", "active", "registered", "stats", "active_queues", "reserved", "scheduled", "revoked", "query_task"
+)  # fmt: skip
 
 
 @dataclass
@@ -34,6 +39,8 @@ class Machine:
     queues: set[str] = field(default_factory=set)
     #: One from each guard.
     reports: list[dict[str, Any]] = field(default_factory=list)
+    #: Its entries of `inspect scheduled`, if the command needs them.
+    scheduled: list[dict[str, Any]] = field(default_factory=list)
 
     def total(self) -> Counter[str]:
         """How many tasks of each name its executors have begun."""
@@ -53,7 +60,7 @@ def machines(link: Link, client: Client) -> dict[str, Machine]:
     queues = {*link.app.amqp.queues, *placed, *(one for one in routed if isinstance(one, str))}
     found: dict[str, Machine] = {}
     for node in client.nodes():
-        own = {name for name in queues if _serves(node, placed.get(name, {}))}
+        own = {name for name in queues if serves(link, node, name)}
         if own and node.python and node.backend == "native" and node.state != "silent":
             machine = found.setdefault(node.host, Machine())
             machine.workers.append(node)
@@ -61,7 +68,9 @@ def machines(link: Link, client: Client) -> dict[str, Machine]:
     return found
 
 
-def _serves(node: NodeInfo, options: dict[str, Any]) -> bool:
+def serves(link: Link, node: NodeInfo, queue: str) -> bool:
+    """Whether a worker has what `install` asks for the tasks of this queue."""
+    options = link.settings["queues"].get(queue, {})
     return node.capacity(options.get("resources"), options.get("affinity"), options.get("anti_affinity")) > 0
 
 
@@ -84,7 +93,7 @@ def answers(
     timeout: float,
 ) -> dict[str, Any]:
     """The answer of each host that has one."""
-    if command in ("conf", "report") or (command == "registered" and any(arguments.values())):
+    if command not in _WITHOUT_SLOT or (command == "registered" and any(arguments.values())):
         replies = _ask_executors(link, client, asked, command, arguments, timeout)
         return {host: reply for host, reply in replies if reply is not None}
     ask_guards(link, client, asked, command, timeout)
@@ -94,11 +103,29 @@ def answers(
     broken = {host for host, reply in loaded.items() if reply is None}
     if fresh:
         ask_guards(link, client, fresh, command, timeout)
-    return {
-        host: _answer(link, one, command, arguments)
-        for host, one in asked.items()
-        if one.reports or (host not in broken and command != "registered")
-    }
+    scheduled = _scheduled(link, client) if command in ("scheduled", "query_task") else {}
+    found = {}
+    for host, one in asked.items():
+        if one.reports or (host not in broken and command != "registered"):
+            one.scheduled = scheduled.get(host, [])
+            found[host] = _answer(link, client, one, command, arguments)
+    if command == "registered" and _changes.count(client, link.settings["app"]):
+        # A guard knows only the rate limits that its executor began with.
+        found |= {host: one for host, one in _ask_executors(link, client, asked, command, {}, timeout) if one}
+    return found
+
+
+def _scheduled(link: Link, client: Client) -> dict[str, list[dict[str, Any]]]:
+    """They wait in the scheduler. Each is listed once, at the first machine that could run it."""
+    found: dict[str, list[dict[str, Any]]] = {}
+    ordered = sorted(machines(link, client).items())
+    for queue, entries in _listings.scheduled(link, client).items():
+        fitting = [host for host, one in ordered if any(serves(link, node, queue) for node in one.workers)]
+        for host in (fitting or [host for host, _ in ordered])[:1]:
+            for entry in entries:
+                entry["request"]["hostname"] = f"isthmus@{host}"
+            found.setdefault(host, []).extend(entries)
+    return found
 
 
 def _ask_executors(
@@ -130,7 +157,7 @@ def _ask_executors(
         yield host, None if error else future.result()
 
 
-def _answer(link: Link, machine: Machine, command: str, arguments: dict[str, Any]) -> Any:
+def _answer(link: Link, client: Client, machine: Machine, command: str, arguments: dict[str, Any]) -> Any:
     reports = machine.reports
     if command == "ping":
         return {"ok": "pong"}
@@ -139,9 +166,30 @@ def _answer(link: Link, machine: Machine, command: str, arguments: dict[str, Any
     if command == "registered":
         return sorted({name for one in reports for name in one["registered"]})
     if command == "active_queues":
-        known = link.app.amqp.queues
-        queues = [known.get(name) or known.new_missing(name) for name in sorted(machine.queues)]
-        return [queue.as_dict(recurse=True) for queue in queues]
+        return _active_queues(link, client, machine)
+    if command == "query_task":
+        tasks = {one["request"]["id"]: ["scheduled", one["request"]] for one in machine.scheduled}
+        tasks |= {one["id"]: ["active", one] for one in machine.active(is_safe=False)}
+        return {one: tasks[one] for one in maybe_list(arguments.get("ids")) or () if one in tasks}
+    if command == "revoked":
+        return _listings.revoked(client)
+    # No machine reserves a task: until it starts, it may go to any.
+    return {"reserved": [], "scheduled": machine.scheduled, "stats": _stats(link, machine)}[command]
+
+
+def _active_queues(link: Link, client: Client, machine: Machine) -> list[dict[str, Any]]:
+    used = [name for name, row in _listings.queues(link, client).items() if row["served_by"]]
+    fitting = {name for name in used if any(serves(link, node, name) for node in machine.workers)}
+    app, known = link.settings["app"], link.app.amqp.queues
+    return [
+        (known.get(name) or known.new_missing(name)).as_dict(recurse=True)
+        for name in sorted(machine.queues | fitting)
+        if any(_changes.read(client, app, [one], "queue", name) != _changes.OFF for one in machine.workers)
+    ]
+
+
+def _stats(link: Link, machine: Machine) -> dict[str, Any]:
+    reports = machine.reports
     return {
         "total": dict(machine.total()),
         "pid": min((one["worker"] for one in reports), default=None),

@@ -18,7 +18,8 @@ from kombu.exceptions import OperationalError
 
 from .. import Client, ClusterError, Job, Queue, Rate, SessionLost, _current
 from .._base import limits
-from . import _checks
+from .._services.nodes import session_label
+from . import _changes, _checks
 from ._letters import Letter
 from ._settings import Settings, placement, queue_name
 
@@ -138,16 +139,22 @@ class Link:
 
     def _serve(self, client: Client, queue: str) -> None:
         _checks.check_queue(queue)
-        handle, settings = self.queue(client, queue), self.settings
+        handle = self.queue(client, queue)
         # An executor may have the settings of an earlier deployment.
         if not self._is_worker or handle.status().served_by is None:
-            dead = handle.dead_letters
-            dead.serve(
-                partial(self.calls.recover, settings, queue), name=dead.name, **placement(settings, queue)
-            )
-            options = {"name": handle.name, "backend": "native", **settings["queues"].get(queue, {})}
-            handle.serve(partial(self.calls.run, settings, queue), idempotent=False, **options)
+            self.serve(client, queue, _changes.cancelled(client, self.settings["app"], queue))
         self._served[queue] = handle
+
+    def serve(self, client: Client, queue: str, cancelled: set[str]) -> None:
+        """Let the cluster run the messages of a queue, except on the workers with these sessions."""
+        handle, settings = self.queue(client, queue), self.settings
+        dead = handle.dead_letters
+        dead.serve(partial(self.calls.recover, settings, queue), name=dead.name, **placement(settings, queue))
+        options: dict[str, Any] = {"name": handle.name, "backend": "native"}
+        options |= settings["queues"].get(queue, {})
+        if avoided := {session_label(one): "yes" for one in sorted(cancelled)}:
+            options["anti_affinity"] = {**(options.get("anti_affinity") or {}), **avoided}
+        handle.serve(partial(self.calls.run, settings, queue), idempotent=False, **options)
 
     def _probe(self, client: Client, queue: str) -> None:
         """A worker without the app cannot reach its result backend, so the sender would never hear of it."""

@@ -14,6 +14,8 @@ from .._base import limits
 _UNTIL: Final = "celery/revoked"
 #: The value of a revocation is its end times this, plus the signal that terminates the task.
 _SIGNALS: Final = 128
+#: Begins the names from which `inspect revoked` reads the ids.
+LISTED: Final = "celery/id/"
 
 
 def _name(kind: str, *parts: object) -> str:
@@ -23,6 +25,11 @@ def _name(kind: str, *parts: object) -> str:
 def of_id(task_id: object) -> str:
     """The mark that revokes a task."""
     return _name("revoked", str(task_id))
+
+
+def listed(task_id: object) -> str:
+    """A further mark of a revoked task. Unlike `of_id`, it shows the id, or as much as fits."""
+    return f"{LISTED}{task_id}".encode()[: limits.SERVICE_NAME_BYTES_MAX].decode(errors="ignore")
 
 
 def of_stamps(stamps: Mapping[str, Any]) -> list[str]:
@@ -43,6 +50,11 @@ def of_time_limit(task_id: object) -> str:
 def of_events(app: str) -> str:
     """The mark of an app for which a monitor has enabled the events of tasks."""
     return _name("events", app)
+
+
+def of_change(app: str, *subject: str) -> str:
+    """The mark of something that remote control has changed; see `_changes`."""
+    return _name("changed", app, *subject)
 
 
 def revoke(client: Client, marks: list[str], signal: int) -> None:

@@ -9,13 +9,13 @@ import signal
 import socket
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache, partial
 from importlib import import_module
 from typing import Any, Final
 
 import kombu
-from billiard.einfo import ExceptionInfo
+from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
 from celery import signals
 from celery.app import trace
 from celery.app.task import Context
@@ -26,6 +26,7 @@ from celery.utils.time import rate
 from celery.worker import state
 from celery.worker.control import Panel
 from celery.worker.strategy import hybrid_to_proto2
+from kombu.exceptions import OperationalError
 from kombu.serialization import prepare_accept_content
 from kombu.utils import json
 
@@ -33,11 +34,11 @@ from isthmus_bridge.state import keep_for_session
 
 from .. import Rate
 from .._base import limits
-from . import _checks, _marks
+from . import _changes, _checks, _marks
 from ._guard import Guard, Watched
 from ._letters import Letter
 from ._link import Link
-from ._settings import Settings
+from ._settings import NotSupported, Settings
 from ._transport import seconds_until
 
 _log: Final = logging.getLogger("celery.worker.strategy")
@@ -68,7 +69,7 @@ class Worker:
         self._accept = prepare_accept_content(app.conf.accept_content)
         self._limits = app.conf.task_soft_time_limit, app.conf.task_time_limit
         self._events = app.events.Dispatcher(app.connection_for_write(), hostname=self.hostname)
-        self._events_known_until = 0.0
+        self._changes = _changes.Follower(app, settings["app"])
         registered = [str(one) for one in Panel.data["registered"](self)]
         self._guard = Guard(self.link.address, self.link.keys, settings["app"], registered)
         self._total: dict[str, int] = {}
@@ -121,7 +122,13 @@ class Worker:
         """Celery's own answer, in the plain values that its broker would carry."""
         self.enter()
         self._guard.start()
-        return json.loads(json.dumps(Panel.data[command](self, **arguments)))
+        self._follow(self.app.tasks.values() if command == "registered" else [])
+        try:
+            if Panel.meta[command].type != "inspect":
+                raise NotSupported(f"the control command {command!r} would reach only one executor")
+            return json.loads(json.dumps(Panel.data[command](self, **arguments)))
+        except Exception as error:
+            return {"error": repr(error)}
 
     def run(self, queue: str, letter: Letter) -> None:
         """Run the task of a message, unless it is revoked or has to wait."""
@@ -181,6 +188,9 @@ class Worker:
         value, failure, seconds, text = trace.trace_task(
             request.task, request.id, args, kwargs, context, app=self.app, hostname=self.hostname
         )
+        # Celery's `Request` gets this through a pickle, which takes the wrapper off.
+        if failure and isinstance(getattr(value, "exception", None), ExceptionWithTraceback):
+            value.exception = value.exception.exc
         return bool(failure), value if failure else text, seconds
 
     def _interrupt(self, number: int, _: object) -> None:
@@ -239,21 +249,27 @@ class Worker:
         except Exception as error:
             _log.exception("Task %s[%s] cannot run", name, task_id)
             self.app.backend.mark_as_failure(task_id, error, request=Context({**message.headers, **canvas}))
+            # The error may be that this executor cannot reach the scheduler.
+            with contextlib.suppress(OperationalError):
+                self._report_failure(name, task_id, error)
             if name in self.app.tasks:
                 signals.task_rejected.send(sender=self, message=message, exc=error)
             else:
                 signals.task_unknown.send(sender=self, message=message, exc=error, name=name, id=task_id)
             return None
-        self._look_for_monitors()
+        self._follow([task])
         self._marks = [_marks.of_id(task_id), *_marks.of_stamps(request.stamps)]
         return request
 
-    def _look_for_monitors(self) -> None:
-        now = time.monotonic()
-        if now >= self._events_known_until and not self.app.conf.worker_send_task_events:
-            mark = _marks.of_events(self.link.settings["app"])
-            self._events.enabled = bool(self.link.ask(lambda client: client.counter(mark).get()))
-            self._events_known_until = now + limits.CELERY_EVENTS_POLL_SECONDS
+    def _report_failure(self, name: str, task_id: str, error: Exception) -> None:
+        self._follow([])
+        # Celery's event has this text, although the `repr` of that error is a sentence.
+        text = repr(error) if name in self.app.tasks else f"NotRegistered({name!r})"
+        self._events.send("task-failed", uuid=task_id, exception=text)
+
+    def _follow(self, tasks: Iterable[Any]) -> None:
+        self.link.ask(lambda client: self._changes.update(client, tasks))
+        self._events.enabled = self._changes.has_events
 
     def _revoking_signal(self) -> int | None:
         return self.link.ask(lambda client: self._revocations.signal(client, self._marks))
