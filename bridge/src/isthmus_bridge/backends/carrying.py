@@ -17,7 +17,10 @@ _HERE = Path(__file__).resolve().parent
 _EXECUTOR_MODULES = frozenset({"executor", "state", "builtin_names", "devices"})
 """Modules that only an executor needs."""
 _FOLDERS = ("tied", "pickles", "runtime", "shipping", "values")
-_BACKENDS = ("__init__", "base", "capture", "hosting", "kept", "process_settings", "remote", "sessions")
+_BACKENDS = (
+    "__init__", "base", "capture", "hosting", "kept", "process_settings", "remote", "sessions",
+    "shared_imports",
+)  # fmt: skip
 
 
 class Package(NamedTuple):

@@ -13,13 +13,18 @@ from isthmus_bridge.shipping.sessions import FORMAT, tenants
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["Setups"]
+__all__ = ["Setups", "is_shipment"]
 
 _MARK = FORMAT.encode()
 _MARK_END = 48
 """In both codecs, a short first argument lies within this many bytes."""
 RETRY_SECONDS = 10.0
 """After so long, an initializer that the machine has failed is worth a new process, as a failed build is."""
+
+
+def is_shipment(arguments: Payload) -> bool:
+    """Whether a setup brings the code and `env` of a client. This does not load it."""
+    return _MARK in bytes(memoryview(arguments[1])[:_MARK_END])
 
 
 class Setups:
@@ -32,8 +37,8 @@ class Setups:
 
     def run(self, session: int, function: int, arguments: Payload) -> None:
         """Run the initializer. A failure is stored, not raised."""
-        # The kind of setup is told without loading it. The process must not get a part of a session's code.
-        if _MARK in bytes(memoryview(arguments[1])[:_MARK_END]) and session in self.broken:
+        # The process must not get a part of a session's code.
+        if is_shipment(arguments) and session in self.broken:
             return
         tenants.setting_up = session
         try:
