@@ -2,12 +2,12 @@
 
 import asyncio
 import contextlib
+import importlib.util
 import os
 import shutil
 import signal
 import subprocess
 import sys
-import sysconfig
 import time
 import warnings
 from pathlib import Path
@@ -16,49 +16,19 @@ import cloudpickle
 import dask
 import distributed
 import pytest
-from backend_engines import SECONDS, free_port
+from backend_engines import SECONDS
+from dask_drivers import foreign_dask, seen, shop
 from kit.cluster import eventually
 from kit.needs import require
 
 import isthmus
-from isthmus_bridge.backends import dask_sockets, following
+from isthmus_bridge.backends import dask_sockets
 
 pytestmark = pytest.mark.xdist_group("dask-drivers")
 PROGRAMS = Path(__file__).with_name("dask_programs")
+TOUR = Path(__file__).with_name("dask_tour")
+SHELL = {"REGION": "production", "GONE": "here", "T": "Dear ${NAME}"}
 DASK_ML = ("dask-ml==2025.1.0", "dask-glm==0.4.0", "sparse==0.17.0")
-PRICES = """
-import os
-AT_IMPORT = open("rate.txt").read(), os.environ["REGION"]
-
-def look():
-    import parts.late
-    return {version}, parts.late.NAME, *AT_IMPORT, open("rate.txt").read(), os.environ["REGION"]
-
-class Till:
-    def look(self):
-        return look()
-"""
-
-
-@contextlib.contextmanager
-def foreign_dask(folder, patch):
-    """Its address. Its workers have two threads, and do not find the editable install of Isthmus."""
-    require("openssl")
-    key, port = folder / "key", free_port()
-    command = ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=dask", "-keyout", "-"]
-    key.write_bytes(subprocess.check_output(command))
-    for name in ("CA_FILE", "CLIENT__CERT", "SCHEDULER__CERT", "WORKER__CERT"):
-        patch.setenv(f"DASK_DISTRIBUTED__COMM__TLS__{name}", str(key))
-    path = os.pathsep.join([str(Path(dask.__file__).parents[1]), sysconfig.get_path("purelib")])
-    place = ["--protocol=tls", "--host=127.0.0.1", "--no-dashboard", "--dashboard-address=127.0.0.1:0"]
-    worker = ["worker", f"tls://127.0.0.1:{port}", "--nworkers=2", "--nthreads=2"]
-    with contextlib.ExitStack() as stack:
-        for role in (["scheduler", f"--port={port}"], worker):
-            command = [sys.executable, "-S", "-m", "dask", *role, *place]
-            stack.callback(
-                following.end, following.start(command, cwd=folder, env=os.environ | {"PYTHONPATH": path})
-            )
-        yield f"dask://tls://127.0.0.1:{port}"
 
 
 @pytest.fixture(scope="module", params=["own", pytest.param("foreign", marks=pytest.mark.long)])
@@ -67,6 +37,7 @@ def plain(request, tmp_path_factory):
     folder, this = tmp_path_factory.mktemp("dask"), sys.modules[__name__]
     with contextlib.ExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
+        patch.setenv("GONE", "there")
         cloudpickle.register_pickle_by_value(this)
         stack.callback(cloudpickle.unregister_pickle_by_value, this)
         address = (
@@ -89,16 +60,20 @@ def on_dask(plain, function, *args):
     return plain.options(backend="dask").submit(function, *args).result(SECONDS)
 
 
-def shop(folder, version):
-    (folder / "parts").mkdir(parents=True)
-    (folder / "parts/late.py").write_text(f"NAME = 'late{version}'")
-    (folder / "prices.py").write_text(PRICES.format(version=version))
-    (folder / "rate.txt").write_text(f"rate{version}")
-    return {"working_dir": folder, "env": {"REGION": f"region{version}"}}
+@pytest.fixture
+def other(plain):
+    """A client of the same Dask in a program that is no driver."""
 
+    def access(setting):
+        client = distributed.get_client()
+        return client.scheduler.address, client.security, dask.config.get(setting, None)
 
-def seen(version):
-    return version, f"late{version}", *(f"rate{version}", f"region{version}") * 2
+    address, security, sockets = on_dask(plain, access, dask_sockets.FOLDER)
+    with (
+        dask.config.set({dask_sockets.FOLDER: sockets}),
+        distributed.Client(address, security=security, set_as_default=False) as client,
+    ):
+        yield client
 
 
 def wait_for(path):
@@ -161,9 +136,17 @@ def test_each_way_to_a_client_reaches_the_engine(plain):
     assert all(words in told for words in ("ignores n_workers", "ignores address", "restart only"))
 
 
-def test_versions_take_turns_and_others_see_none(plain, bring, tmp_path):
+def test_versions_run_side_by_side_and_others_neither_wait_nor_see_them(plain, other, bring, tmp_path):
     def drive(began, end):
         import prices
+
+        def hold():
+            # The engine that Isthmus starts has one thread in each worker.
+            if distributed.get_worker().state.nthreads == 1:
+                distributed.secede()
+            (began / str(os.getpid())).touch()
+            wait_for(end)
+            return prices.look()
 
         def nested():
             with distributed.worker_client() as inner:
@@ -174,28 +157,99 @@ def test_versions_take_turns_and_others_see_none(plain, bring, tmp_path):
         futures += [client.submit(prices.Till.look, client.scatter(prices.Till()))]
         futures += [client.submit(prices.Till, actor=True).result().look()]
         found = {*(one.result() for one in futures), *client.run(prices.look).values()}
-        began.touch()
-        while not end.exists():
-            slowly = client.map(lambda _: time.sleep(0.1) or prices.look(), range(3), pure=False)
-            found.update(client.gather(slowly))
+        if began:
+            holding = [client.submit(hold, workers=one, pure=False) for one in client.nthreads()]
+            found.update(client.gather(holding))
         return found
 
     def settings():
-        return os.getcwd(), os.getenv("REGION")
+        def look():
+            return os.getcwd(), os.getenv("REGION"), importlib.util.find_spec("prices")
 
-    before, began, end = on_dask(plain, settings), tmp_path / "began", tmp_path / "end"
+        return [
+            other.submit(look, workers=one, pure=False).result(SECONDS) for one in sorted(other.nthreads())
+        ]
+
+    before, began, end = settings(), tmp_path / "began", tmp_path / "end"
+    began.mkdir()
     first = bring(**shop(tmp_path / "one", 1)).submit(drive, began, end)
-    eventually(lambda: began.exists() or first.done(), "the first has its results", SECONDS)
-    second = bring(**shop(tmp_path / "two", 2)).submit(drive, began, end)
-    assert {on_dask(plain, settings) for _ in range(5)} == {before}
-
-    def clients(dask_scheduler):
-        return sum("worker" not in one for one in dask_scheduler.client_comms)
-
-    count = lambda: distributed.get_client().run_on_scheduler(clients)  # noqa: E731
-    eventually(lambda: first.done() or on_dask(plain, count) == 3, "the second has connected", SECONDS)
+    eventually(lambda: len(os.listdir(began)) == 2 or first.done(), "each worker has a task", SECONDS)
+    assert settings() == before
+    assert bring(**shop(tmp_path / "two", 2)).submit(drive, None, None).result(SECONDS) == {seen(2)}
     end.touch()
-    assert [first.result(SECONDS), second.result(SECONDS)] == [{seen(1)}, {seen(2)}]
+    assert first.result(SECONDS) == {seen(1)}
+    assert_nothing_stays(plain)
+
+
+def as_driver(bring, folder, *args):
+    script = isthmus.command("python", *args, text=True)
+    return bring(working_dir=folder, env=SHELL).submit(script).result(4 * SECONDS).stdout
+
+
+def by_itself(folder, *args):
+    """The output of a program in a clean copy of the tour, with a `LocalCluster`."""
+    copy, command = shutil.copytree(TOUR, folder / "clean"), [sys.executable, *args]
+    return subprocess.check_output(command, cwd=copy, env=os.environ | SHELL, text=True, timeout=4 * SECONDS)
+
+
+def test_each_run_has_its_own_code_folder_and_variables(plain, other, bring, tmp_path):
+    def expected(tax):
+        variables = ["north", "${REGION}", None, "Dear ${NAME}"]
+        return f"{tax, variables, '7', []}\n['north', '7']\nEUR\n8 {4.0 * tax}\n"
+
+    def lose(places, dask_scheduler):
+        for key, (place,) in places.items():
+            dask_scheduler.worker_send(place, {"op": "free-keys", "keys": [key], "stimulus_id": "lost"})
+            dask_scheduler.release_worker_data(key, place, "lost")
+
+    code = shutil.copytree(TOUR, tmp_path / "tour") / "shop/__init__.py"
+    try:
+        assert as_driver(bring, tmp_path / "tour", "settings.py") == expected(19)
+        code.write_text(code.read_text().replace("TAX = 19", "TAX = 25"))
+        assert as_driver(bring, tmp_path / "tour", "settings.py") == expected(25)
+        parts = distributed.futures_of(other.get_dataset("prices"))
+        assert [one.tolist() for one in other.gather(parts)] == [[25, 25]] * 2
+        # Dask computes them again, long after the driver and its folder.
+        other.run_on_scheduler(lose, dict(other.who_has(parts)))
+        assert other.submit(lambda some: sum(map(sum, some)), parts).result(SECONDS) == 100
+        del parts
+    finally:
+        other.unpublish_dataset("prices")
+    assert_nothing_stays(plain)
+
+
+def test_a_collection_without_a_client_follows_the_variables(plain):
+    def drive():
+        found = []
+        for region in ("north", "south", None):
+            os.environ.update(REGION=region) if region else os.environ.pop("REGION")
+            found.append(dask.delayed(os.getenv)("REGION").compute())
+        return found
+
+    assert plain.options(drives="dask").submit(drive).result(2 * SECONDS) == ["north", "south", None]
+
+
+def test_a_client_and_its_cluster_can_be_displayed(plain):
+    def drive():
+        with distributed.Client() as client:
+            return client._repr_html_(), repr(client.cluster), list(client.cluster.get_logs())
+
+    page, text, logs = plain.options(drives="dask").submit(drive).result(SECONDS)
+    assert "<strong>Workers:</strong> 2" in page
+    assert "workers=2" in text
+    assert logs[:2] == ["Cluster", "Scheduler"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "program",
+    ["settings.py", "interface.py", "features.py values actors workers collections endings"],
+    ids=lambda one: one.partition(".")[0],
+)
+def test_a_program_prints_the_same_as_by_itself(plain, bring, tmp_path, program):
+    found = as_driver(bring, TOUR, *program.split())
+    on_dask(plain, lambda: distributed.get_client().unpublish_dataset("prices"))
+    assert found.splitlines() == by_itself(tmp_path, *program.split()).splitlines()
     assert_nothing_stays(plain)
 
 
@@ -281,13 +335,15 @@ def test_frames_are_shuffled_and_tasks_print_once(bring, tmp_path):
 
 
 @pytest.mark.long
-def test_a_module_of_the_engine_is_not_replaced(bring, tmp_path):
-    (tmp_path / "iniconfig.py").write_text("")
-    script = isthmus.command(
-        "python", "-c", "import iniconfig, distributed; distributed.Client()", text=True, check=False
-    )
-    done = bring(working_dir=tmp_path).submit(script).result(SECONDS)
-    assert "ImportError: Dask has another module iniconfig" in done.stderr
+def test_a_module_of_the_engine_is_replaced_only_for_the_driver(plain, bring, tmp_path):
+    def has_name():
+        return hasattr(__import__("iniconfig"), "NAME")
+
+    (tmp_path / "iniconfig.py").write_text("NAME = 'mine'")
+    assert not on_dask(plain, has_name)
+    future = bring(working_dir=tmp_path).submit(lambda: distributed.Client().submit(has_name).result())
+    assert future.result(SECONDS)
+    assert not on_dask(plain, has_name)
 
 
 @pytest.mark.long
@@ -322,3 +378,19 @@ def test_a_folder_that_the_workers_have_too_gets_each_env(tmp_path, monkeypatch)
         assert client.options(drives="dask").submit(drive).result(2 * SECONDS) == seen(1)
         with isthmus.Client(client.address, working_dir=".", env={"REGION": "far"}) as other:
             assert other.options(drives="dask").submit(drive).result(SECONDS).count("far") == 2
+
+
+@pytest.mark.long
+def test_workers_that_do_not_see_the_folder_get_a_copy_and_say_what_is_written_there(tmp_path, monkeypatch):
+    require("namespaces")
+    (code := tmp_path / "code").mkdir(mode=0o700)
+    monkeypatch.setenv("ISTHMUS_CODE_DIR", str(code))
+    hide = "unshare", "-rm", "sh", "-c", 'mount -t tmpfs none "$0" && exec "$@"', str(code)
+    with (
+        foreign_dask(tmp_path, monkeypatch, *hide) as address,
+        isthmus.Client(slots=1, backends=[address], working_dir=TOUR, env=SHELL) as client,
+    ):
+        script = isthmus.command("python", "settings.py", text=True)
+        done = client.options(drives="dask").submit(script).result(4 * SECONDS)
+    assert done.stdout.endswith("'7', [])\n['north', '7']\nEUR\n7\n 76.0\n")
+    assert "a task writes rate.txt to its worker's copy" in done.stderr

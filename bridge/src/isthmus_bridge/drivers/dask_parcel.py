@@ -1,35 +1,59 @@
-"""Packs what a driver sends to Dask's servers: its code, folder and variables, and our own modules."""
+"""Packs what a driver sends to Dask's servers: its folder, variables and settings, and our own modules."""
 
 from __future__ import annotations
 
 import functools
 import hashlib
+import json
 import os
 import pickle
+import secrets
 import sys
 from pathlib import Path
 from typing import Any, Final
 
+import dask.config
+import distributed
+
 from isthmus_bridge.adapters import DASK
-from isthmus_bridge.drivers import current
+from isthmus_bridge.backends import dask_sockets
+from isthmus_bridge.drivers import current, limits
+from isthmus_bridge.drivers.of_dask import ENGINE, at_start
 
-__all__ = ["ENGINE", "Remote", "pack", "plugin", "private_names"]
+__all__ = ["Remote", "engine", "loaded", "pack", "plugin"]
 
-ENGINE: Final = "ISTHMUS_DASK"
-"""The variable that describes the scheduler, as JSON."""
-_SUFFIXES: Final = (".py", ".so")
-_OF_THE_SERVERS: Final = sys.stdlib_module_names | {
-    "__main__", "_isthmus", "cloudpickle", "dask", "distributed", "isthmus", "isthmus_bridge",
-}  # fmt: skip
+_SENT: Final = (
+    "dask_values", "dask_channel", "dask_graph", "dask_worker", "dask_scheduler", "dask_link",
+    "dask_stand_in", "dask_process",
+)  # fmt: skip
+"""These modules are sent as text, so each imports only earlier ones, and nothing else of Isthmus."""
 _LOAD: Final = """
 import sys, types
 for name, text in texts.items():
     if prefix + name not in sys.modules:
         module = sys.modules[prefix + name] = types.ModuleType(prefix + name)
         exec(compile(text.replace("isthmus_bridge.drivers.", prefix), f"<{name}>", "exec"), vars(module))
-sys.modules[prefix + "dask_process"].PRIVATE.update(private)
+sys.modules[prefix + "dask_values"].PRIVATE.update(private)
 found = getattr(sys.modules[prefix + place], attribute)
 """
+_OF_THE_CLUSTER: Final = frozenset(
+    {"annotations", "cache", "distributed", "isthmus", "pool", "scheduler", "scheduler-address"}
+)
+"""The settings of Dask that tasks do not get."""
+
+
+@functools.cache
+def _sources() -> dict[str, Any]:
+    texts = {name: Path(__file__).with_name(f"{name}.py").read_text(encoding="utf-8") for name in _SENT}
+    private = {
+        "task_spec": DASK.task_spec.__name__,
+        "barrier": DASK.P2PBarrierTask.__name__,
+        "data_producer": DASK.place("is_producer")[1].lstrip("."),
+        "worker_variable": DASK.place("worker_variable_of")[1].lstrip("."),
+    }
+    # A server may have the modules of another release too.
+    prefix = f"isthmus_{hashlib.blake2b(ascii(texts).encode(), digest_size=8).hexdigest()}_"
+    return {"load": _LOAD, "texts": texts, "prefix": prefix, "private": private}
 
 
 class Remote:
@@ -39,99 +63,87 @@ class Remote:
         self._values = {"place": module, "attribute": name, "args": args}
 
     def __reduce__(self) -> Any:
-        folder, names = Path(__file__).parent, ("dask_process", "dask_worker", "dask_scheduler")
-        texts = {name: (folder / f"{name}.py").read_text(encoding="utf-8") for name in names}
-        # A server may have the modules of another release too.
-        values = {"texts": texts, "prefix": f"isthmus_{_digest(texts)}_", "private": private_names()}
         expression = "exec(load, globals()) or (found(*args) if args else found)"
-        return eval, (expression, {"load": _LOAD, **values, **self._values})
+        return eval, (expression, {**_sources(), **self._values})
 
 
-def private_names() -> dict[str, str]:
-    """See `dask_process.PRIVATE`."""
-    methods = {name: getattr(DASK, name).__name__ for name in ("send_to_scheduler", "task_to_message")}
-    return methods | {"threads": DASK.place("threads_of")[1].lstrip(".")}
+@functools.cache
+def loaded(module: str, name: str) -> Any:
+    """A global of one of those modules, under the name that the servers know, so that it can be pickled."""
+    return pickle.loads(pickle.dumps(Remote(module, name)))
 
 
-def plugin(parcel: dict[str, Any]) -> bytes:
-    """The pickle of the plugin that unpacks a parcel on each worker."""
-    return pickle.dumps(Remote("dask_worker", "Plugin", parcel))
+def engine() -> dict[str, Any]:
+    """See `of_dask.environment`. Afterwards, this process can connect to the engine."""
+    found: dict[str, Any] = json.loads(os.environ[ENGINE])
+    if found["sockets"]:
+        dask.config.update_defaults({"isthmus": {dask_sockets.FOLDER.split(".")[1]: found["sockets"]}})
+    return found | {"security": distributed.Security(**found["security"]), "is_own": bool(found["sockets"])}
 
 
-def pack(at_start: dict[str, str], *, is_local: bool) -> dict[str, Any]:
-    """What this process needs. Servers that are local use its files in place, as a `LocalCluster` does."""
-    shipped = current.shipped()
-    roots = tuple(os.path.realpath(one) for one in (shipped.working_dir, shipped.modules) if one)
-    variables = {name: os.environ[name] for name in shipped.variables if name in os.environ}
-    files, content = ({}, "") if is_local else _files(roots)
-    # A module may read these when it is imported.
-    context = _digest((roots, content, sorted(variables.items())))
-    if is_local:
-        changed = os.environ.items() - at_start.items()
-        variables |= {name: text for name, text in sorted(changed) if not name.startswith("ISTHMUS_")}
+def pack(found: dict[str, Any]) -> dict[str, Any]:
+    """What the tasks of a cluster that is made now need. A `LocalCluster` would pass on the same."""
+    shipped, is_own = current.shipped(), found["is_own"]
+    roots = [os.path.realpath(one) for one in (shipped.working_dir, shipped.modules) if one]
 
-    def there(folder: str) -> str | None:
-        inside = (
-            os.path.relpath(folder, Path(one).parent) for one in roots if Path(folder).is_relative_to(one)
-        )
-        return folder if is_local else next(inside, None)
+    def is_there(path: str) -> bool:
+        return is_own or any(Path(path).is_relative_to(one) for one in roots)
 
-    modules: dict[str, tuple[str, dict[str, int]]] = {}
-    for folder in map(os.path.realpath, reversed(sys.path)):
-        is_shipped = folder.startswith(roots)
-        if (place := there(folder)) and os.path.isdir(folder) and (is_shipped or not _is_installed(folder)):
-            for name, sources in _modules(Path(folder), is_shipped).items():
-                # As in Python's search, a folder without `__init__.py` does not hide a module.
-                if name not in modules or {f"{name}.py", f"{name}/__init__.py"} & sources.keys():
-                    modules[name] = place, sources
-    versions = {f"the module {name}": _digest((context, found)) for name, found in modules.items()}
-    versions |= {f"the variable {name}": _digest(text) for name, text in variables.items()}
-    working = there(os.getcwd())
+    usual = dask.config.merge(*dask.config.defaults, dask.config.collect(env=at_start))
+    settings = {name: one for name, one in dask.config.config.items() if name not in _OF_THE_CLUSTER}
     return {
-        "mark": f"{current.name()}-{_digest((context, working, sorted(versions.items())))}",
-        "files": files, "folder": working, "variables": variables, "modules": modules, "versions": versions,
-        "imported": modules.keys() & sys.modules.keys(), "is_local": is_local,
-    }  # fmt: skip
-
-
-def _digest(value: object) -> str:
-    return hashlib.blake2b(
-        value if isinstance(value, bytes) else ascii(value).encode(), digest_size=8
-    ).hexdigest()
-
-
-def _is_installed(folder: str) -> bool:
-    return folder.startswith(os.path.realpath(Path(os.__file__).parent)) or any(
-        Path(folder).glob("*.dist-info")
-    )
-
-
-@functools.cache
-def _files(roots: tuple[str, ...]) -> tuple[dict[str, tuple[bytes, int]], str]:
-    """The content and the mode of each file, and a digest of all."""
-    files = {
-        str(path.relative_to(Path(root).parent)): (path.read_bytes(), path.stat().st_mode & 0o700)
-        for root in roots
-        for path in sorted(Path(root).rglob("*"))
-        if path.is_file() and "__pycache__" not in path.parts
+        "mark": f"{current.name()}-{secrets.token_hex(4)}",
+        "main": pickle.dumps(Remote("dask_process", "main")),
+        "python": sys.executable if is_own else None,
+        "roots": roots,
+        "identity": loaded("dask_worker", "identity")(roots),
+        "files": None,
+        "has_driver": True,
+        "folder": os.getcwd() if is_there(os.getcwd()) else None,
+        "path": list(filter(is_there, map(os.path.realpath, sys.path))),
+        "variables": current.changed_variables(),
+        "config": distributed.protocol.pickle.dumps(_changes(settings, usual)),
+        "failures": dask.config.get("distributed.scheduler.allowed-failures"),
     }
-    return files, _digest([(name, _digest(content)) for name, (content, _) in files.items()])
 
 
-@functools.cache
-def _modules(folder: Path, is_shipped: bool) -> dict[str, dict[str, int]]:
-    """The files of each top-level module, with the times of their last change."""
-    found: dict[str, dict[str, int]] = {}
-    for place, folders, names in os.walk(folder, followlinks=True):
-        inner, sources = (
-            Path(place).relative_to(folder),
-            sorted(one for one in names if one.endswith(_SUFFIXES)),
+def _changes(settings: dict[str, Any], usual: Any) -> dict[str, Any]:
+    """The settings that the program has made. Each worker reads the files of its own machine."""
+    found = {}
+    for name, value in settings.items():
+        if isinstance(value, dict) and isinstance(usual.get(name), dict):
+            found[name] = _changes(value, usual[name])
+        elif name not in usual or repr(value) != repr(usual[name]):
+            try:
+                loaded("dask_values", "seal")(value)
+                found[name] = value
+            except Exception as error:
+                sys.stderr.write(f"isthmus: tasks do not get Dask's setting {name}: {error}\n")
+    return found
+
+
+def plugin(parcel: dict[str, Any], *, with_files: bool) -> bytes:
+    """The pickle of the plugin that runs the driver's code on each worker."""
+    files = _files(parcel["roots"]) if with_files else None
+    return pickle.dumps(Remote("dask_worker", "Plugin", parcel | {"files": files}))
+
+
+def _files(roots: list[str]) -> dict[str, tuple[bytes | None, int]]:
+    """The content and the mode of each file. A folder has no content."""
+    paths = [
+        one for root in map(Path, roots) for one in (root, *root.rglob("*")) if "__pycache__" not in one.parts
+    ]
+    found: dict[str, tuple[bytes | None, int]] = {str(one): (None, 0) for one in paths if one.is_dir()}
+    room, left_out = limits.DASK_FILES_BYTES_MAX, []
+    # What the client has sent is older than what the program has written.
+    for path in sorted(filter(Path.is_file, paths), key=lambda one: one.stat().st_ctime_ns):
+        if (status := path.stat()).st_size > room:
+            left_out.append(path.name)
+        else:
+            found[str(path)], room = (path.read_bytes(), status.st_mode & 0o700), room - status.st_size
+    if left_out:
+        sys.stderr.write(
+            f"isthmus: the copies of this folder on Dask's workers hold {limits.DASK_FILES_BYTES_MAX >> 20} "
+            f"MiB, and so lack {len(left_out)} files, such as {left_out[0]}: write them to shared storage\n"
         )
-        # A script may lie in a home folder, which is too large to be searched.
-        is_code = is_shipped or sources or not inner.parts or inner.parts[0] in sys.modules
-        folders[:] = sorted(one for one in folders if is_code and one.isidentifier())
-        for path in (inner / one for one in sources):
-            name = path.parts[0].partition(".")[0]
-            if name not in _OF_THE_SERVERS and (folder / path).exists():
-                found.setdefault(name, {})[str(path)] = (folder / path).stat().st_mtime_ns
     return found

@@ -1,248 +1,279 @@
-"""Gives a process of Dask the modules, working folder and variables of drivers, and takes them back.
+"""The process in which one worker of Dask runs the code of one driver.
 
-This module, `dask_worker` and `dask_scheduler` are sent as text. They import nothing else of Isthmus.
+It has the driver's modules, variables and working folder, so the worker itself never gets them.
 """
 
 from __future__ import annotations
 
+import asyncio
+import collections
 import contextlib
-import contextvars
-import filecmp
-import functools
-import importlib.machinery
+import ctypes
+import importlib
+import inspect
+import logging
 import os
-import shutil
+import pickle
+import signal
+import socket
 import sys
-import tempfile
 import threading
-from pathlib import Path
+import time
 from typing import TYPE_CHECKING, Any, Final
 
+import dask.config
 import distributed
-import psutil
+from distributed.sizeof import safe_sizeof
+from distributed.threadpoolexecutor import ThreadPoolExecutor
+from distributed.utils import has_arg, iscoroutinefunction, set_thread_state
+
+from isthmus_bridge.drivers.dask_channel import Channel, checked
+from isthmus_bridge.drivers.dask_link import Link, separate_futures
+from isthmus_bridge.drivers.dask_stand_in import Worker
+from isthmus_bridge.drivers.dask_values import PRIVATE, libraries, seal, separate_tokens
+from isthmus_bridge.drivers.dask_worker import GRACE_SECONDS, moved
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-MARK: Final = "isthmus-driver"
-"""The annotation of a driver's tasks: its name, a hyphen, and a digest of its code and settings."""
-RUN: Final = "isthmus_run"
-"""The handler of workers for a driver's `Client.run`."""
-PRIVATE: Final[dict[str, str]] = {}
-"""Private names of Dask, which the driver takes from `adapters`."""
+    from isthmus_bridge.drivers.dask_graph import Order
 
-drivers: Final[list[Driver]] = []
-calls: Final[list[Call]] = []
-"""What runs in this process. The settings of the last one are in effect."""
-current: Final[contextvars.ContextVar[Call | None]] = contextvars.ContextVar("isthmus_call", default=None)
-undo: Final = contextlib.ExitStack()
-"""It is closed when the last driver leaves."""
-_restore: Final = contextlib.ExitStack()
-_lock: Final = threading.RLock()
-_imported: Final[set[str]] = set()
-_OVERLAP: Final = (
-    "a worker of Dask ran other work during an import or a seceded task, so that one of them may have seen "
-    "the variables and the working folder of the other"
-)
+_WRITING: Final = os.O_WRONLY | os.O_RDWR
 
 
-def wrap(owner: Any, name: str, wrapper: Callable[..., Any]) -> None:
-    """Until `undo`, call `wrapper` with an attribute and its arguments, instead of that attribute."""
-    usual = getattr(owner, name)
-    setattr(owner, name, functools.wraps(usual)(lambda *args, **how: wrapper(usual, *args, **how)))
-    if drivers:
-        undo.callback(setattr, owner, name, usual)
+class _Values:
+    """The inputs and results of tasks, by numbers that the worker chooses.
+
+    The worker has them all, but these copies save sending them again. Only `kept` ones exist nowhere else.
+    """
+
+    def __init__(self, bytes_max: int) -> None:
+        self.kept: dict[int, Any] = {}
+        self._recent: collections.OrderedDict[int, tuple[Any, int]] = collections.OrderedDict()
+        self._room, self._lock = bytes_max, threading.Lock()
+
+    def add(self, number: int, value: Any) -> None:
+        size = safe_sizeof(value)
+        self.drop(number)
+        with self._lock:
+            self._recent[number], self._room = (value, size), self._room - size
+            while self._room < 0:
+                self._room += self._recent.popitem(last=False)[1][1]
+
+    def find(self, numbers: list[int]) -> dict[int, Any]:
+        with self._lock:
+            for number in self._recent.keys() & numbers:
+                self._recent.move_to_end(number)
+            found = {one: self._recent[one][0] for one in numbers if one in self._recent}
+            return found | {one: self.kept[one] for one in numbers if one in self.kept}
+
+    def drop(self, number: int) -> None:
+        with self._lock:
+            self.kept.pop(number, None)
+            self._room += self._recent.pop(number, (None, 0))[1]
 
 
-def mark_graphs(mark_of: Callable[[Any], str | None], name: Callable[[], str | None]) -> None:
-    """Annotate what clients submit for a driver, and give its futures keys of their own."""
+class _Process:
+    """`dask_worker.Plugin` calls the public methods."""
 
-    def send(usual: Any, client: Any, message: dict[str, Any]) -> None:
-        if message["op"] == "update-graph" and (mark := mark_of(client)):
-            message["annotations"].data[MARK] = mark
-        usual(client, message)
+    def __init__(self, facts: dict[str, Any]) -> None:
+        self._loop, self._values = asyncio.get_running_loop(), _Values(facts["cache_bytes"])
+        self._channel = Channel(socket.socket(fileno=facts["descriptor"]), {"handle": self._handle})
+        self._worker = Worker(
+            self._channel, facts, Link(facts["mark"], facts["scheduler"]).secure(facts["security"])
+        )
+        self._tasks = ThreadPoolExecutor(facts["threads"], thread_name_prefix="Dask-Default-Threads")
+        self._actors = ThreadPoolExecutor(1, thread_name_prefix="Dask-Actor-Threads")
+        self._busy: set[int] = set()
+        self._moves: dict[str, str] = facts["moves"]
+        self._settings: Any = None
+        self._background: set[Any] = set()
+        self._variable = getattr(distributed.worker, PRIVATE["worker_variable"])
 
-    wrap(distributed.Client, PRIVATE["send_to_scheduler"], send)
-    # A key has only the name of a function, and so Dask would answer with the result of another version.
-    wrap(
-        distributed.client,
-        "tokenize",
-        lambda usual, *args, **how: usual(*args, *filter(None, [name()]), **how),
-    )
+    async def serve(self) -> None:
+        await self._worker.rpc.start()
+        await asyncio.to_thread(self._channel.serve)
+        # If the worker has died, nobody else would end a task that is in native code.
+        timer = threading.Timer(2 * GRACE_SECONDS, os.killpg, (0, signal.SIGKILL))
+        timer.daemon = True
+        timer.start()
+        for thread in list(self._busy):
+            error = ctypes.py_object(asyncio.CancelledError)
+            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), error)
+        until = time.monotonic() + GRACE_SECONDS
+        while self._busy and time.monotonic() < until:
+            await asyncio.sleep(0.01)
 
-
-class Driver:
-    """What a driver has brought to one server; see `dask_parcel.pack`. It also finds its modules."""
-
-    def __init__(self, parcel: dict[str, Any], server: Any) -> None:
-        self.mark: str = parcel["mark"]
-        self.server, self.problem = server, ""
-        self.modules: dict[str, str] = {}
-        self._also_here: set[str] = set()
-        self._told: set[str] = set()
-        self._root = tempfile.mkdtemp(prefix=f"{MARK}-", dir=os.path.abspath(server.local_directory))
-        folder = parcel["folder"] and os.path.join(self._root, parcel["folder"])
-        with _lock:
-            if not _settings() and os.path.realpath("/proc/self/cwd") == folder:
-                folder = None
-        self.settings = (folder, parcel["variables"]) if folder or parcel["variables"] else None
+    def _handle(self, news: list[tuple[Any, ...]], name: str, *args: Any) -> Any:
+        for what, *details in news:
+            getattr(self, what)(*details)
         try:
-            os.makedirs(folder or self._root, exist_ok=True)
-            for name, (content, mode) in parcel["files"].items():
-                path = Path(self._root, name)
-                path.parent.mkdir(parents=True, exist_ok=True)
-                path.write_bytes(content)
-                path.chmod(mode)
-            importlib.invalidate_caches()
-            for name, (place, sources) in parcel["modules"].items():
-                self._add(name, os.path.join(self._root, place), sources, is_used=name in parcel["imported"])
-        except OSError as error:
-            self.problem = f"the files of this driver cannot be stored at {server.address}: {error}"
-        drivers.append(self)
-        sys.meta_path.insert(0, self)
-
-    def _add(self, name: str, folder: str, sources: dict[str, int], *, is_used: bool) -> None:
-        loaded = None if name in _imported else getattr(sys.modules.get(name), "__spec__", None)
-        finders = (one for one in sys.meta_path if not isinstance(one, Driver) and hasattr(one, "find_spec"))
-        theirs = loaded or next(filter(None, (one.find_spec(name, None) for one in finders)), None)
-        ours = importlib.machinery.PathFinder.find_spec(name, [folder])
-        if ours is None or (theirs and theirs.origin and not ours.origin):
-            return
-        if theirs and (theirs.origin or not ours.origin):
-            base = Path(next(iter(theirs.submodule_search_locations or ()), theirs.origin or "")).parent
-            both = [one for one in sources if theirs.origin or (base / one).exists()]
-            if filecmp.cmpfiles(folder, base, both, shallow=False)[0] != both:
-                text = (
-                    f"Dask has another module {name}, in {base}, which others may use: rename or update one"
-                )
-                self.warn(text)
-                self.problem = text if is_used else self.problem
-                return
-            self._also_here.add(name)
-            started = psutil.Process().create_time()
-            if loaded and both and all((base / one).stat().st_ctime < started for one in both):
-                return
-        if loaded:
-            # It may have been edited since its import.
-            forget(name)
-        self.modules[name] = folder
-
-    def find_spec(self, name: str, path: Any = None, _target: Any = None) -> Any:
-        """Dask unpickles values outside of tasks, so the modules are there for the whole process."""
-        top, call = name.partition(".")[0], current.get()
-        if top not in self.modules or (call and not call.driver and top in self._also_here):
-            return None
-        spec = importlib.machinery.PathFinder.find_spec(name, path or [self.modules[top], *sys.path])
-        if spec is None:
-            return None
-        _imported.add(top)
-        if spec.loader is None:
-            # Otherwise, Python would look for a namespace package again on `sys.path`.
-            spec.submodule_search_locations = list(spec.submodule_search_locations or ())
-        elif call is None:
-            vars(spec.loader)["exec_module"] = functools.partial(self._import, spec.loader)
-        return spec
-
-    def _import(self, loader: Any, module: Any) -> None:
-        del loader.exec_module
-        call = Call(self)
-        try:
-            call.begin()
-            loader.exec_module(module)
+            return getattr(self, name)(*args) if name else None
+        except (SystemExit, KeyboardInterrupt):
+            # They end a worker of Dask too.
+            os._exit(1)
         finally:
-            call.end()
+            with contextlib.suppress(OSError, ValueError):
+                sys.stdout.flush()
+                sys.stderr.flush()
 
-    def write(self, descriptor: int, text: str) -> None:
-        """Send text to the driver's standard output or error."""
-        self.server.log_event(MARK, (self.mark, descriptor, text.encode(errors="backslashreplace").decode()))
+    def _in_thread(self, pool: Any, work: Callable[[], Any], **state: Any) -> Any:
+        def run() -> Any:
+            self._variable.set(self._worker)
+            self._busy.add(threading.get_ident())
+            try:
+                with set_thread_state(
+                    start_time=time.time(), execution_state={"worker": self._worker}, **state
+                ):
+                    return work()
+            finally:
+                self._busy.discard(threading.get_ident())
 
-    def warn(self, text: str) -> None:
-        """Tell the driver, once."""
-        if text not in self._told:
-            self._told.add(text)
-            self.write(2, f"isthmus: {text}\n")
+        return pool.submit(run).result()
 
-    def leave(self) -> None:
-        """Remove its modules and files, unless a driver with the same ones needs them."""
-        drivers.remove(self)
-        sys.meta_path.remove(self)
-        for name in _imported.difference(*(one.modules for one in drivers)):
-            forget(name)
-        heir = next((one for one in drivers if one.modules.keys() & self.modules.keys()), None)
-        for root in [self._root, *_inherited.pop(self, ())]:
-            if heir:
-                _inherited.setdefault(heir, []).append(root)
-            else:
-                shutil.rmtree(root, ignore_errors=True)
-        if not drivers:
-            undo.close()
+    def _on_loop(self, work: Callable[[], Any]) -> Any:
+        async def run() -> Any:
+            self._variable.set(self._worker)
+            return await found if inspect.isawaitable(found := work()) else found
+
+        return asyncio.run_coroutine_threadsafe(run(), self._loop).result()
+
+    def execute(self, order: Order, number: int, inputs: list[int], new: list[int], is_actor: bool) -> Any:
+        """The form of the result, and what the worker needs of it."""
+        self._variable.set(self._worker)
+        self._follow(order.settings)
+        task, found = order.load(), self._values.find([one for one in inputs if one not in new])
+        if missing := [one for one in inputs if one not in found]:
+            for one, value in checked(self._channel.call("inputs", number, missing)).items():
+                found[one] = value
+                # A handle would keep its actor alive.
+                if not isinstance(value, distributed.Actor):
+                    self._values.add(one, value)
+        values = {key: found[one] for key, one in zip(order.dependencies, inputs, strict=True)}
+        if task.is_coro:
+            result = self._on_loop(lambda: task(values))
+        else:
+            result = self._in_thread(self._tasks, lambda: task(values), key=order.key)
+        if is_actor:
+            self._values.kept[number] = self._worker.state.actors[order.key] = result
+            kind = type(result)
+            return "actor", (kind.__name__, {name: callable(getattr(kind, name, None)) for name in dir(kind)})
+        try:
+            sealed = seal(result)
+        except Exception as error:
+            self._values.kept[number] = result
+            return "kept", f"{type(result).__name__} cannot be pickled: {error}"
+        self._values.add(number, result)
+        return "value", sealed
+
+    def _follow(self, settings: Any) -> None:
+        if settings is None or settings == self._settings:
+            return
+        self._settings = variables, folder = settings
+        for name, text in variables.items():
+            os.environ.pop(name, None) if text is None else os.environ.update({name: text})
+        if os.path.isdir(folder := moved(folder, self._moves)):
+            os.chdir(folder)
+
+    def drop(self, number: int, key: Any) -> None:
+        """The worker no longer has this value."""
+        if number in self._values.kept:
+            self._worker.state.actors.pop(key, None)
+        self._values.drop(number)
+
+    def attribute(self, number: int, name: str) -> Any:
+        """Read an attribute of an actor."""
+        return seal(getattr(self._values.kept[number], name))
+
+    def is_async(self, number: int, name: str) -> bool:
+        """Whether a method of an actor runs beside others."""
+        return bool(iscoroutinefunction(getattr(self._values.kept[number], name)))
+
+    def method(self, key: Any, number: int, name: str, args: Any, how: Any) -> Any:
+        """Call a method of an actor."""
+        function = getattr(self._values.kept[number], name)
+        if iscoroutinefunction(function):
+            return seal(self._on_loop(lambda: function(*args, **how)))
+        return seal(self._in_thread(self._actors, lambda: function(*args, **how), key=key, actor=True))
+
+    def run(self, pickles: list[bytes], wait: bool) -> Any:
+        """See `Client.run`."""
+        function, args, how = map(pickle.loads, pickles)
+        how |= {name: self._worker for name in ("dask_worker", "dask_scheduler") if has_arg(function, name)}
+
+        def begin() -> None:
+            self._background.add(task := asyncio.ensure_future(function(*args, **how)))
+            task.add_done_callback(self._background.discard)
+
+        return seal(self._on_loop((lambda: function(*args, **how)) if wait else begin))
+
+    def add_plugin(self, name: str, pickled: bytes) -> None:
+        """See `Client.register_plugin`."""
+        plugin = self._worker.plugins[name] = pickle.loads(pickled)
+        if hasattr(plugin, "setup"):
+            self._on_loop(lambda: plugin.setup(worker=self._worker))
+
+    def remove_plugin(self, name: str) -> None:
+        """See `Client.unregister_worker_plugin`."""
+        if hasattr(plugin := self._worker.plugins.pop(name, None), "teardown"):
+            self._on_loop(lambda: plugin.teardown(worker=self._worker))
+
+    def transition(self, *what: Any) -> None:
+        """See `WorkerPlugin.transition`."""
+        for name, plugin in list(self._worker.plugins.items()):
+            try:
+                if hasattr(plugin, "transition"):
+                    plugin.transition(*what)
+            except Exception:
+                logging.getLogger("distributed.worker").exception("Plugin %s failed", name)
+
+    def move(self, moves: dict[str, str]) -> None:
+        """The driver's folders are about to be removed. Go on in these copies."""
+        self._moves = moves
+        os.chdir(moved(os.getcwd(), moves))
+        sys.path[:] = [moved(one, moves) for one in sys.path]
+        for module in list(sys.modules.values()):
+            names = getattr(module, "__dict__", {})
+            if isinstance(file := names.get("__file__"), str) and moved(file, moves) != file:
+                names["__file__"] = moved(file, moves)
+                if "__path__" in names:
+                    names["__path__"] = [moved(one, moves) for one in names["__path__"]]
+        importlib.invalidate_caches()
 
 
-_inherited: Final[dict[Driver, list[str]]] = {}
-"""The folders of drivers that have left, from which a module that is still in use may have been imported."""
+def _report_writes(copies: list[str]) -> None:
+    """Say once that a file which a task writes will not reach the driver."""
+
+    def look(event: str, details: tuple[Any, ...]) -> None:
+        if event == "open" and copies and details[2] & _WRITING and not isinstance(details[0], int):
+            path = os.path.abspath(os.fsdecode(details[0]))
+            if path.startswith(tuple(copies)) and "__pycache__" not in path:
+                copies.clear()
+                sys.stderr.write(
+                    f"isthmus: a task writes {os.path.basename(path)} to its worker's copy of the folder, "
+                    "which the driver does not see: return the data, or write it to shared storage\n"
+                )
+
+    sys.addaudithook(look)
 
 
-def forget(top: str) -> None:
-    """Remove a module and its submodules from the process."""
-    _imported.discard(top)
-    for name in [name for name in list(sys.modules) if name.partition(".")[0] == top]:
-        del sys.modules[name]
+def main(facts: dict[str, Any]) -> None:
+    """See `dask_worker.Plugin`."""
+    os.set_inheritable(facts["descriptor"], False)
+    for stream in (sys.stdout, sys.stderr):
+        # With whole lines, the output of different workers does not mix.
+        stream.reconfigure(encoding="utf-8", line_buffering=True, write_through=False)  # type: ignore[union-attr]
+    dask.config.update(dask.config.config, facts["config"])
+    dask.config.update(dask.config.config, pickle.loads(facts["changes"]))
+    logging.getLogger("distributed").setLevel(logging.WARNING)
+    importlib.import_module(facts["transport"])
+    libraries[:] = facts["libraries"]
+    separate_tokens(facts["mark"].partition("-")[0])
+    separate_futures(facts["mark"].partition("-")[0])
+    if facts["moves"] and facts["has_driver"]:
+        _report_writes([os.path.join(one, "") for one in facts["moves"].values()])
 
+    async def serve() -> None:
+        await _Process(facts).serve()
 
-def remove_upload(server: Any, plugin: Any) -> None:
-    """Dask leaves the file and the module of `Client.upload_file` when its plugin is removed."""
-    if type(plugin).__name__ in {"UploadFile", "SchedulerUploadFile"}:
-        path = Path(server.local_directory, plugin.filename)
-        for one in (path, *path.parent.glob(f"__pycache__/{path.stem}.*")):
-            one.unlink(missing_ok=True)
-        for name, module in list(sys.modules.items()):
-            if "." not in name and str(getattr(module, "__file__", "")).startswith(str(path)):
-                forget(name)
-
-
-class Call:
-    """A task, a method of an actor or an import. Without a driver, it is somebody else's."""
-
-    def __init__(self, driver: Driver | None, task: Any = None) -> None:
-        self.driver, self.task = driver, task
-        self.settings = driver.settings if driver else None
-        self.thread: threading.Thread | None = None
-        self.pool: Any = None
-        self.is_abandoned = self.is_node = False
-        self.unsent = {1: "", 2: ""}
-
-    def begin(self) -> None:
-        """Give the process its settings."""
-        with _lock:
-            for other in (one for one in calls if one.settings != self.settings and not one.is_node):
-                for driver in filter(None, (self.driver, other.driver)):
-                    driver.warn(_OVERLAP)
-            _switch([*calls, self])
-
-    def end(self) -> None:
-        """Undo `begin`, if that has been called."""
-        with _lock:
-            _switch([one for one in calls if one is not self])
-
-
-def _settings() -> Any:
-    return calls[-1].settings if calls else None
-
-
-def _switch(running: list[Call]) -> None:
-    before, calls[:] = _settings(), running
-    if _settings() == before:
-        return
-    _restore.close()
-    folder, variables = _settings() or (None, {})
-    for name, text in variables.items():
-        if name in os.environ:
-            _restore.callback(os.environ.update, {name: os.environ[name]})
-        _restore.callback(os.environ.pop, name, None)
-        os.environ[name] = text
-    if folder:
-        # A descriptor also leads back to a folder that has been removed.
-        back = os.open(".", getattr(os, "O_PATH", os.O_RDONLY))
-        _restore.callback(os.close, back)
-        _restore.callback(os.fchdir, back)
-        os.chdir(folder)
+    asyncio.run(serve())

@@ -1,10 +1,11 @@
-"""Admits drivers at Dask's scheduler, and removes those without clients and unfinished tasks."""
+"""Admits drivers at Dask's scheduler, and removes those of which no client and no task is left."""
 
 from __future__ import annotations
 
 import ast
 import asyncio
 import contextlib
+import pickle
 import sys
 import time
 from typing import Any, Final
@@ -12,10 +13,11 @@ from typing import Any, Final
 import dask.config
 import distributed
 from dask.utils import stringify
-from distributed.protocol import pickle
-from distributed.protocol.serialize import ToPickle
 
-from isthmus_bridge.drivers.dask_process import MARK, PRIVATE, Driver, remove_upload, wrap
+from isthmus_bridge.drivers.dask_graph import MARK
+from isthmus_bridge.drivers.dask_values import servers
+from isthmus_bridge.drivers.dask_worker import keep as keep_on_worker
+from isthmus_bridge.drivers.dask_worker import restart as restart_on_worker
 
 CREATING: Final[dict[str, Any]] = {
     "publish_put": lambda scheduler: scheduler.extensions["publish"].datasets,
@@ -23,14 +25,12 @@ CREATING: Final[dict[str, Any]] = {
     "variable_set": lambda scheduler: scheduler.extensions["variables"].variables,
     "register_nanny_plugin": lambda scheduler: scheduler.nanny_plugins,
     "register_scheduler_plugin": lambda scheduler: scheduler.plugins,
-    "register_worker_plugin": lambda scheduler: scheduler.worker_plugins,
 }
 """The requests that make something which outlives its client, and where that is kept by name."""
 LOOK_SECONDS: Final = 0.1
 """How soon the end of a driver is noticed."""
 LEAVE_SECONDS: Final = 10.0
 """How long a clean-up waits for that. Tasks that another client wants too go on."""
-_UNFINISHED: Final = frozenset({"waiting", "queued", "no-worker", "processing"})
 
 
 def _mark(task: Any) -> str:
@@ -38,126 +38,126 @@ def _mark(task: Any) -> str:
 
 
 class _Plugin(distributed.SchedulerPlugin):  # type: ignore[misc]
-    """There is one for each driver, with the same name as its plugin on the workers."""
+    """There is one for each cluster object of a driver, with the same name as its plugin on the workers."""
 
-    def __init__(self, scheduler: Any, client: str, pickled: bytes) -> None:
-        parcel = pickle.loads(pickled).parcel
-        self.mark, self.versions, self._is_local = parcel["mark"], parcel["versions"], parcel["is_local"]
-        self.name, self._scheduler = f"{MARK}-{self.mark}", scheduler
-        self.clients, self.is_ready = [client], False
-        self.dependent: list[tuple[str, Any]] = []
-        """The program's own plugins that must go with its code."""
+    def __init__(self, scheduler: Any, mark: str, client: str, pickled: bytes, *, is_own: bool) -> None:
+        self.mark, self.name, self.clients = mark, f"{MARK}-{mark}", [client]
+        self._scheduler, self._is_own = scheduler, is_own
+        self.is_leaving = self._has_warned = False
+        self._witness: Any = None
         scheduler.add_plugin(self, name=self.name)
-        try:
-            self.driver = Driver(parcel, scheduler)
-        except BaseException:
-            # Other drivers would wait for it.
-            scheduler.remove_plugin(self.name)
-            raise
-        if len(_plugins(scheduler)) == 1:
-            wrap(scheduler, PRIVATE["task_to_message"], lambda *args: _task_message(scheduler, *args))
         self.started = asyncio.Event()
         self._serving = asyncio.ensure_future(self._serve(pickled))
 
+    def has_tasks(self) -> bool:
+        """Even a finished task needs the driver's code, because Dask repeats it if its result is lost."""
+        tasks = self._scheduler.tasks
+        if self._witness is None or tasks.get(self._witness.key) is not self._witness:
+            self._witness = next((one for one in tasks.values() if _mark(one) == self.mark), None)
+        return self._witness is not None
+
     async def _serve(self, pickled: bytes) -> None:
         scheduler = self._scheduler
-        unfinished: list[Any] = []
         try:
             scheduler.worker_plugins[self.name] = pickled
             # Dask's own method fails if a worker dies meanwhile.
-            await scheduler.broadcast(
-                msg={"op": "plugin-add", "plugin": pickled, "name": self.name}, on_error="ignore"
-            )
-            self.is_ready = True
+            message = {"op": "plugin-add", "plugin": pickled, "name": self.name}
+            await scheduler.broadcast(msg=message, on_error="ignore")
+            del message, pickled
             self.started.set()
-            while scheduler.status != distributed.Status.closed:
-                self.clients = [one for one in self.clients if one in scheduler.client_comms]
-                if not self.clients and not any(one.state in _UNFINISHED for one in unfinished):
-                    tasks = scheduler.tasks.values()
-                    unfinished = [
-                        one for one in tasks if one.state in _UNFINISHED and _mark(one) == self.mark
-                    ]
-                    if not unfinished:
-                        break
+            while scheduler.status != distributed.Status.closed and (self.clients or self.has_tasks()):
                 await asyncio.sleep(LOOK_SECONDS)
-            self.is_ready = False
-            for verb, name in (*self.dependent, ("register_worker_plugin", self.name)):
-                await _remove(scheduler, verb, name)
+                self.clients = [one for one in self.clients if one in scheduler.client_comms]
+            self.is_leaving = True
+            # The first is this one. Its process tears down the program's own plugins.
+            names = [name for name in scheduler.worker_plugins if name.startswith(self.name)]
+            for name in names:
+                del scheduler.worker_plugins[name]
+            for name in names:
+                await scheduler.broadcast(msg={"op": "plugin-remove", "name": name}, on_error="ignore")
         finally:
-            self.driver.leave()
+            self.started.set()
             scheduler.plugins.pop(self.name, None)
+
+    async def on_workers(self, function: Any, *args: Any) -> None:
+        """Call a function of `dask_worker` on each worker."""
+        message = {"op": "run", "function": pickle.dumps(function), "args": pickle.dumps((self.mark, *args))}
+        await self._scheduler.broadcast(msg=message, on_error="ignore")
 
     def update_graph(self, scheduler: Any, *, client: str, tasks: Any, annotations: Any, **_: Any) -> None:
         for key, mark in annotations.get(MARK, {}).items():
-            if mark == self.mark and self._is_local:
+            if mark == self.mark and self._is_own:
                 # The backend's own cluster allows no failure, because Isthmus repeats its calls.
                 scheduler.tasks[key].suspicious = -dask.config.get("distributed.scheduler.allowed-failures")
-        if client in self.clients:
-            for other in {_mark(scheduler.tasks[key]) for key in tasks} - {""}:
-                if set(other.split("-")).isdisjoint(self.mark.split("-")):
-                    self.driver.warn(
-                        "Dask reuses results of a driver that had other code, files or variables"
-                    )
+        if client in self.clients and not self._has_warned:
+            runs = {_mark(scheduler.tasks[key]).partition("-")[0] for key in tasks}
+            if runs - {"", self.mark.partition("-")[0]}:
+                self._has_warned = True
+                self._write(2, "isthmus: Dask reuses results that another driver has under the same keys\n")
 
     def log_event(self, topic: str, msg: Any) -> None:
-        if topic != MARK or msg[0] != self.mark:
-            return
+        if topic == MARK and msg[0] == self.mark:
+            self._write(*msg[1:])
+
+    def _write(self, descriptor: int, text: str) -> None:
         client = next((one for one in self.clients if one in self._scheduler.clients), None)
         if client is None:
-            sys.stderr.write(msg[2])
+            sys.stderr.write(text)
         else:
-            text = {"args": (msg[2],), "file": msg[1], "end": "", "flush": True}
-            self._scheduler.client_send(
-                client, {"op": "event", "topic": "print", "event": (time.time(), text)}
-            )
+            event = time.time(), {"args": (text,), "file": descriptor, "end": "", "flush": True}
+            self._scheduler.client_send(client, {"op": "event", "topic": "print", "event": event})
 
 
 def _plugins(scheduler: Any) -> dict[str, _Plugin]:
     return {one.mark: one for name, one in scheduler.plugins.items() if name.startswith(f"{MARK}-")}
 
 
-def _task_message(scheduler: Any, usual: Any, task: Any, *rest: Any) -> Any:
-    message = usual(task, *rest)
-    if f"{MARK}-{_mark(task)}" in scheduler.worker_plugins:
-        # A worker would unpickle it on arrival: during the turn of another task, and dying of any error.
-        with contextlib.suppress(Exception):
-            message["run_spec"] = ToPickle(pickle.dumps(task.run_spec))
-    return message
+async def join(mark: str, client: str, pickled: bytes, is_own: bool, dask_scheduler: Any) -> bool:
+    """Add a client of a driver. If that is refused, it asks again with the plugin for the workers."""
+    scheduler, until = dask_scheduler, time.monotonic() + LEAVE_SECONDS
+    if scheduler.address not in servers:
+        servers.append(scheduler.address)
+    # The client registers through another connection.
+    while client not in scheduler.client_comms and time.monotonic() < until:
+        await asyncio.sleep(0.01)
+    while (plugin := _plugins(scheduler).get(mark)) and plugin.is_leaving:
+        await asyncio.sleep(LOOK_SECONDS)
+    if plugin is not None:
+        plugin.clients.append(client)
+    elif pickled:
+        plugin = _Plugin(scheduler, mark, client, pickled, is_own=is_own)
+    else:
+        return False
+    await plugin.started.wait()
+    return True
 
 
-async def join(
-    parcel: dict[str, Any], client: str, pickled: bytes = b"", dask_scheduler: Any = None
-) -> dict[str, str]:
-    """Add a client of a driver. If that is "unknown", it asks again with the plugin that has its files."""
-    plugins, mark = _plugins(dask_scheduler), parcel["mark"]
-    for other in plugins.values():
-        for what, version in parcel["versions"].items():
-            if other.versions.get(what, version) == version:
-                continue
-            is_same = other.mark.split("-")[0] == mark.split("-")[0]
-            if not is_same or not any(one in dask_scheduler.clients for one in other.clients):
-                return {"state": "waiting", "reason": f"a driver with another version of {what}"}
-            if what.startswith("the module"):
-                return {"state": "refused", "reason": f"this driver already uses another version of {what}"}
-    if mark not in plugins:
-        if not pickled:
-            return {"state": "unknown"}
-        plugins[mark] = _Plugin(dask_scheduler, client, pickled)
-        await plugins[mark].started.wait()
-    if problem := plugins[mark].driver.problem:
-        return {"state": "refused", "reason": problem}
-    if not plugins[mark].is_ready:
-        return {"state": "waiting", "reason": ""}
-    plugins[mark].clients.append(client)
-    return {"state": "joined"}
+def lasting(marks: list[str], dask_scheduler: Any) -> list[str]:
+    """Those marks of which tasks are left."""
+    return [mark for mark, one in _plugins(dask_scheduler).items() if mark in marks and one.has_tasks()]
 
 
-def announce(verb: str, names: set[Any], ends_with: str | None, dask_scheduler: Any) -> list[str]:
-    """The notes for those of the names that are new. With `ends_with`, they go when that driver leaves."""
-    new = [(verb, name) for name in names if name not in CREATING[verb](dask_scheduler)]
-    if ends_with:
-        _plugins(dask_scheduler)[ends_with].dependent += new
-    return [] if ends_with else list(map(ascii, new))
+async def keep(mark: str, pickled: bytes, dask_scheduler: Any) -> None:
+    """Give present and later workers the files of a driver that leaves."""
+    if (plugin := _plugins(dask_scheduler).get(mark)) and not plugin.is_leaving:
+        dask_scheduler.worker_plugins[plugin.name] = pickled
+        await plugin.on_workers(keep_on_worker, pickled)
+
+
+async def restart(mark: str, dask_scheduler: Any) -> None:
+    """What `Client.restart` does to a cluster, for one driver."""
+    plugin = _plugins(dask_scheduler)[mark]
+    for client in plugin.clients:
+        with contextlib.suppress(KeyError):
+            keys = [one.key for one in dask_scheduler.clients[client].wants_what]
+            dask_scheduler.client_releases_keys(keys, client)
+            dask_scheduler.client_send(client, {"op": "restart"})
+    await plugin.on_workers(restart_on_worker)
+
+
+def announce(verb: str, names: set[Any], dask_scheduler: Any) -> list[str]:
+    """The notes for those of the names that are new."""
+    return [ascii((verb, name)) for name in names if name not in CREATING[verb](dask_scheduler)]
 
 
 async def clean_up(name: str, notes: list[str], dask_scheduler: Any) -> None:
@@ -180,15 +180,10 @@ async def clean_up(name: str, notes: list[str], dask_scheduler: Any) -> None:
 
 
 async def _remove(scheduler: Any, verb: str, name: Any) -> None:
-    found = CREATING[verb](scheduler).pop(name, None)
-    if found is None:
+    if CREATING[verb](scheduler).pop(name, None) is None or verb == "register_scheduler_plugin":
         return
-    if verb == "register_scheduler_plugin":
-        remove_upload(scheduler, found)
-    elif verb.endswith("plugin"):
-        is_nanny = "nanny" in verb
-        message = {"op": "plugin_remove" if is_nanny else "plugin-remove", "name": name}
-        await scheduler.broadcast(msg=message, nanny=is_nanny, on_error="ignore")
+    if verb == "register_nanny_plugin":
+        await scheduler.broadcast(msg={"op": "plugin_remove", "name": name}, nanny=True, on_error="ignore")
     else:
         # Dask holds their futures in the name of such a client.
         kind = "published" if verb == "publish_put" else verb.partition("_")[0]

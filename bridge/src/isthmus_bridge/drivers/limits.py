@@ -17,8 +17,8 @@ STOP_SECONDS: Final = 5.0
 """A worker whose standard input has ended takes at most 2 s."""
 REVOKED_AT_ONCE: Final = 1_000
 """The ids in one message to Celery's workers."""
-DASK_TURN_SECONDS: Final = 0.5
-"""How often a driver asks whether one with another version of its code has left Dask."""
+DASK_FILES_BYTES_MAX: Final = 256 << 20
+"""What a driver sends of its folders to Dask, whose scheduler holds it. A client can send far less."""
 IDLE_SECONDS: Final = 60
 """The folder of a driver stays at least so long without a user. What it has deployed may just be starting."""
 KEPT_SECONDS: Final = 24 * 3_600

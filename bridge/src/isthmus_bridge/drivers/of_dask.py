@@ -1,6 +1,7 @@
 """Makes Dask's clients in a driver use the Dask of the cluster.
 
-`dask_client` and `dask_parcel` run in the driver. The other `dask_*` modules also run on Dask's servers.
+`dask_client`, `dask_cluster`, `dask_session` and `dask_parcel` run in the driver. The other `dask_*` modules
+are sent to Dask's servers as text.
 """
 
 from __future__ import annotations
@@ -8,12 +9,18 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import sys
 from typing import Any, Final
 
+from isthmus_bridge.drivers import current
 from isthmus_bridge.runtime.after_import import after_import
 
-__all__ = ["clean_up", "environment", "install"]
+__all__ = ["ENGINE", "at_start", "clean_up", "environment", "install"]
 
+ENGINE: Final = "ISTHMUS_DASK"
+"""The variable that describes the engine, as JSON."""
+at_start: Final[dict[str, str]] = {}
+"""The variables of this process before the program ran."""
 _KEYS: Final = ("tls_ca_file", "tls_client_cert", "tls_client_key")
 _RULES: Final = ("require_encryption", "tls_ciphers", "tls_min_version", "tls_max_version")
 
@@ -23,29 +30,37 @@ def environment(client: Any) -> dict[str, str]:
     import dask.config
 
     from isthmus_bridge.backends import dask_sockets
-    from isthmus_bridge.drivers import dask_parcel
+    from isthmus_bridge.drivers import dask_values
 
     security = {name: getattr(client.security, name) for name in (*_KEYS, *_RULES)}
     # A driver has another working folder. With a line break, the value is the key itself.
     files = [name for name in _KEYS if security[name] and "\n" not in str(security[name])]
     security |= {name: os.path.abspath(security[name]) for name in files}
     found = {"address": client.scheduler.address, "security": security, "dashboard": "", "sockets": ""}
+    found["libraries"] = dask_values.installed(sys.path)
     if client.scheduler.address.startswith(dask_sockets.SCHEME):
         found["sockets"] = dask.config.get(dask_sockets.FOLDER)
     with contextlib.suppress(KeyError):
         found["dashboard"] = client.dashboard_link
-    return {dask_parcel.ENGINE: json.dumps(found)}
+    return {ENGINE: json.dumps(found)}
 
 
 def install() -> None:
     """See `current.adapter`."""
-    at_start = dict(os.environ)
+    at_start.update(os.environ)
+
+    def separate(_: object) -> None:
+        from isthmus_bridge.drivers import dask_values
+
+        dask_values.libraries[:] = json.loads(at_start[ENGINE])["libraries"]
+        dask_values.separate_tokens(current.name())
 
     def adapt(_: object) -> None:
         from isthmus_bridge.drivers import dask_client
 
-        dask_client.adapt(at_start)
+        dask_client.adapt()
 
+    after_import("dask", separate)
     after_import("distributed", adapt)
 
 
@@ -53,8 +68,8 @@ def clean_up(name: str, notes: list[str]) -> None:
     """Remove the tasks of a stopped driver, and what it has noted."""
     import distributed
 
-    from isthmus_bridge.drivers import dask_client, dask_parcel
+    from isthmus_bridge.drivers import dask_parcel
 
-    engine = dask_client.Engine()
-    with distributed.Client(engine.scheduler_address, security=engine.security) as client:
+    engine = dask_parcel.engine()
+    with distributed.Client(engine["address"], security=engine["security"]) as client:
         client.run_on_scheduler(dask_parcel.Remote("dask_scheduler", "clean_up"), name, notes)
