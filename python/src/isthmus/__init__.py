@@ -92,8 +92,8 @@ if TYPE_CHECKING:
         report_progress,
         report_progress_async,
     )
-    from ._services.job_selection import JobSelection
     from ._services.enqueuing import Rate
+    from ._services.job_selection import JobSelection
     from ._services.locks import Held, Lock
     from ._services.message import Message
     from ._services.nodes import NodeInfo

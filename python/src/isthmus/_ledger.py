@@ -291,7 +291,7 @@ class Ledger:
         #: Whether a value has ever stayed in the cluster. From then on, waiting threads request values at
         #: once.
         self.has_unfetched = False
-        #: Whether each task needs a label, because output is forwarded or a task may fall back.
+        #: Whether each task needs a label, because output is forwarded, or for fallbacks or drivers.
         self.labels_tasks = False
         #: The names of the backends by their numbers in outcomes.
         self.backends: dict[int, str] = {0: "native"}

@@ -62,9 +62,11 @@ def changed_variables() -> dict[str, str | None]:
     """The variables that the client, a command or the program has set, and with None the removed ones."""
     inherited, given = json.loads(os.environ[INHERITED]), shipped().variables
     changed: dict[str, str | None] = dict.fromkeys(inherited.keys() - os.environ.keys())
-    for key, value in os.environ.items():
-        if key in given or checksum(value) != inherited.get(key):
-            changed[key] = value
+    changed |= {
+        key: value
+        for key, value in os.environ.items()
+        if key in given or checksum(value) != inherited.get(key)
+    }
     return {
         key: value
         for key, value in changed.items()

@@ -35,8 +35,9 @@ class Shortage:
         declared = {"CPU": settings.get("num_cpus"), "GPU": settings.get("num_gpus")}
         declared |= settings.get("resources") or {}
         self._declared = {name: one for name, one in declared.items() if one and one > max(_amounts(name))}
-        ask = functools.partial(_demands(), RAY.init_grpc_channel)
-        self._ask = (lambda: get(ray.remote(num_cpus=0)(lambda: ask()).remote())) if is_client else ask  # noqa: PLW0108 - Ray takes no partial
+        self._ask = functools.partial(_demands(), RAY.init_grpc_channel)
+        if is_client:
+            self._ask = lambda: get(ray.remote(num_cpus=0)(_demands()).remote(RAY.init_grpc_channel))
         self._ask_at = time.monotonic() + limits.DEMAND_SECONDS
         return ", ".join(f"{name}={sum(_amounts(name)):g}" for name in self._declared)
 

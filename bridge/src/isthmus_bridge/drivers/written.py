@@ -35,7 +35,7 @@ def notice(root: str, task: str) -> str:
     more = f" and {len(names) - limits.NAMED_FILES_MAX} more" * (len(names) > limits.NAMED_FILES_MAX)
     return (
         f"{NOTICE}has changed {shown}{more} only in its copy of working_dir, {root}/{WORKING} on "
-        f"{socket.gethostname()}. To get the files, call isthmus.fetch_files for the task {task} within a day\n"
+        f"{socket.gethostname()}. Within a day, isthmus.fetch_files gets the files of this task, {task}\n"
     )
 
 

@@ -56,9 +56,10 @@ class Fallbacks:
         # Outcomes of requested backends are only of interest during an outage.
         self._ledger.noted_choices = _FALLBACK | _REQUESTED if self._unavailable else _FALLBACK
 
-    def warn(self, text: str) -> None:
-        """Log another warning in the same way."""
-        self._later(partial(_logger.warning, "%s", text))
+    def warn(self, texts: list[str]) -> None:
+        """Log other warnings in the same way."""
+        for text in texts:
+            self._later(partial(_logger.warning, "%s", text))
 
     def _fell_back(self, requested: str, future: Future[Any], head: wire.OutcomeHead) -> None:
         if requested in self._unavailable or future.sequence <= self._returned.get(requested, 0):

@@ -226,7 +226,7 @@ class Outbox:
         """
         encoded, numbers, kept = options.encoded, self.option_numbers, self._option_sets
         while (number := numbers.get(encoded)) is None:
-            if options.given.may_fall_back:
+            if options.given.may_fall_back or options.given.drives is not None:
                 self._ledger.labels_tasks = True
             last = self._options
             is_full = len(kept) >= limits.OPTION_SETS_KEPT_MAX

@@ -214,8 +214,7 @@ class Receiver:
         if self.forwarder is not None:
             self.forwarder.arrived(future, raw)
         elif label_of(future)[1].drives is not None:
-            for notice in notices(raw):
-                self._fallbacks.warn(notice)
+            self._fallbacks.warn(notices(raw))
         state = CANCELLED_AND_NOTIFIED if head.status == _STATUS_CANCELLED else FINISHED
         if head.status:
             keep_call(future, state)
