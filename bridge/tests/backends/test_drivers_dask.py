@@ -243,7 +243,7 @@ def test_a_client_and_its_cluster_can_be_displayed(plain):
 @pytest.mark.long
 @pytest.mark.parametrize(
     "program",
-    ["settings.py", "interface.py", "features.py values actors workers collections endings"],
+    ["settings.py", "interface.py", "features.py values actors workers collections"],
     ids=lambda one: one.partition(".")[0],
 )
 def test_a_program_prints_the_same_as_by_itself(plain, bring, tmp_path, program):
@@ -320,6 +320,21 @@ def test_tasks_survive_killed_workers_and_new_ones_have_the_code(bring, tmp_path
         return client.submit(lambda: os._exit(1) if os.getpid() in old else prices.look()).result()
 
     assert bring(**shop(tmp_path, 3)).submit(drive).result(2 * SECONDS) == seen(3)
+
+
+@pytest.mark.long
+def test_a_crash_or_a_restart_ends_only_the_processes_of_the_driver(plain, other):
+    def drive():
+        with distributed.Client() as client:
+            crash = client.submit(sys.exit).exception()
+            client.run(lambda: setattr(sys, "visited", True))
+            client.restart()
+            return type(crash), set(client.run(lambda: hasattr(sys, "visited")).values())
+
+    before = other.run(os.getpid)
+    found = plain.options(drives="dask").submit(drive).result(3 * SECONDS)
+    assert found == (distributed.KilledWorker, {False})
+    assert other.run(os.getpid) == before
 
 
 @pytest.mark.long

@@ -12,7 +12,7 @@ import pickle
 import socket
 import struct
 import threading
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from tblib import pickling_support
 
@@ -20,6 +20,8 @@ from isthmus_bridge.drivers.dask_values import Sealed, SealedError, seal
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
+
+_CALLERS: Final = ("<dask_", "concurrent/futures/", "concurrent_futures_thread", "task_spec.py")
 
 
 class EndedError(ConnectionError):
@@ -32,6 +34,9 @@ class Failure:
     def __init__(self, error: BaseException) -> None:
         pickling_support.install(error)
         self.text, self.traceback = repr(error), error.__traceback__
+        # Dask drops a long traceback, so it begins with the code of the program.
+        while self.traceback and any(one in self.traceback.tb_frame.f_code.co_filename for one in _CALLERS):
+            self.traceback = self.traceback.tb_next
         try:
             sealed = seal(error)
             pickle.loads(sealed.frames[0], buffers=sealed.frames[1:])

@@ -57,7 +57,7 @@ class Order(NamedTuple):
 
 def plugin_of(worker: Any, mark: str) -> Any:
     """See `dask_worker.Plugin`."""
-    if (found := worker.plugins.get(f"{MARK}-{mark}")) is None:
+    if (found := worker.plugins.get(f"{MARK}:{mark}")) is None:
         raise RuntimeError(f"the code of its driver is not on {worker.address}")
     return found
 

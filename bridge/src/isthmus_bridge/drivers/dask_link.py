@@ -123,7 +123,7 @@ class Link:
             self._plugins.add(message["name"])
             message = message | {"plugin": pickle.dumps(Relay(self.mark, message["name"], message["plugin"]))}
         if verb.endswith("register_worker_plugin") and name in self._plugins:
-            return message | {"name": f"{MARK}-{self.mark}-{name}"}
+            return message | {"name": f"{MARK}:{self.mark}:{name}"}
         if verb == "register_scheduler_plugin" and any(
             text == "SchedulerUploadFile" for _, text, _ in pickletools.genops(message["plugin"])
         ):

@@ -41,7 +41,7 @@ class _Plugin(distributed.SchedulerPlugin):  # type: ignore[misc]
     """There is one for each cluster object of a driver, with the same name as its plugin on the workers."""
 
     def __init__(self, scheduler: Any, mark: str, client: str, pickled: bytes, *, is_own: bool) -> None:
-        self.mark, self.name, self.clients = mark, f"{MARK}-{mark}", [client]
+        self.mark, self.name, self.clients = mark, f"{MARK}:{mark}", [client]
         self._scheduler, self._is_own = scheduler, is_own
         self.is_leaving = self._has_warned = False
         self._witness: Any = None
@@ -109,7 +109,7 @@ class _Plugin(distributed.SchedulerPlugin):  # type: ignore[misc]
 
 
 def _plugins(scheduler: Any) -> dict[str, _Plugin]:
-    return {one.mark: one for name, one in scheduler.plugins.items() if name.startswith(f"{MARK}-")}
+    return {one.mark: one for name, one in scheduler.plugins.items() if name.startswith(f"{MARK}:")}
 
 
 async def join(mark: str, client: str, pickled: bytes, is_own: bool, dask_scheduler: Any) -> bool:

@@ -414,7 +414,7 @@ class Relay(distributed.WorkerPlugin):  # type: ignore[misc]
 
     async def teardown(self, worker: Any) -> None:
         """See `WorkerPlugin`."""
-        plugin = worker.plugins.get(f"{MARK}-{self._mark}")
+        plugin = worker.plugins.get(f"{MARK}:{self._mark}")
         if plugin is not None and plugin.plugins.pop(self._name, None):
             await plugin.tell("remove_plugin", self._name)
 

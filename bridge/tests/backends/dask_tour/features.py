@@ -1,7 +1,6 @@
 """Prints the outcomes of features that need the worker, or classes that only this folder has."""
 
 import asyncio
-import os
 import sys
 import threading
 import traceback
@@ -89,14 +88,6 @@ def collections(_client):
     print(da.ones((8, 8), chunks=(1, 8)).rechunk((8, 1), method="p2p").map_blocks(shop.taxed).sum().compute())
     with dask.annotate(priority=lambda key: len(key), retries=1):
         print(dask.delayed(shop.Item(5)).price.compute())
-
-
-def endings(client):
-    print(failure(client.submit(os._exit, 1))[0].__name__)
-    client.run(lambda: shop.STATE.update(visited=True))
-    future = client.submit(abs, -1)
-    client.restart()
-    print(future.status, client.submit(lambda: dict(shop.STATE)).result())
 
 
 if __name__ == "__main__":
