@@ -5,12 +5,16 @@ import signal
 import sys
 from pathlib import Path
 from textwrap import dedent
+from types import SimpleNamespace
 
 import pytest
 from backend_engines import SECONDS
 from kit.cluster import eventually, is_alive, temporary_cluster
 
 import isthmus
+from isthmus._owner import engine_of
+from isthmus._services import stacks
+from isthmus_bridge.drivers.program import Program
 
 pytestmark = pytest.mark.engines("celery")
 
@@ -100,6 +104,19 @@ def test_the_stack_of_a_script_that_holds_the_gil(driving, tmp_path):
         assert is_alive(*starts(tmp_path))
     finally:
         future.cancel(running=True)
+
+
+def test_the_stack_of_the_program_of_isthmus_run(driving, tmp_path):
+    script(tmp_path, "wait_for_gate()")
+    program = driving.actor(Program, [sys.executable, tmp_path / "program.py", tmp_path], False)
+    try:
+        program.exchange([], None).result(SECONDS)
+        actor = SimpleNamespace(
+            stack=lambda: stacks.stack(engine_of(driving.client), program.actor_id, False)
+        )
+        assert "compiled code" not in stack_with(actor, "in wait_for_gate")
+    finally:
+        program.kill()
 
 
 def test_a_program_that_is_not_python_has_no_stack_and_goes_on(driving, tmp_path):

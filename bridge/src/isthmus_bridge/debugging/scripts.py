@@ -38,7 +38,7 @@ def describe() -> str:
         for process, answer in answers.items()
     ]
     if processes and not texts:
-        return "Only Python code has a stack, and no process of this command tells one."
+        return "Only Python code has a stack, and no process of this driver tells one."
     return "\n".join(texts)
 
 

@@ -35,12 +35,6 @@ def describe(attempt: guests.Attempt) -> str:
         )
     if running != attempt and not is_host:
         return "The task waits there for its executor, or has just ended."
-    if not is_host and not formatted([("", main)]) and "ISTHMUS_DRIVER_NOTES" in os.environ:
-        # If this driver is a command, no thread competes for the GIL.
-        from isthmus_bridge.debugging import scripts
-
-        if text := scripts.describe():
-            return text
     is_constructed = guests.host.is_serial or guests.host.concurrent is not None
     is_idle = is_host and is_constructed and running in (None, attempt)
     stacks = [] if is_idle else [("Stack" if running in (None, attempt) else _call(running), main)]
@@ -49,6 +43,12 @@ def describe(attempt: guests.Attempt) -> str:
         if is_idle
         else "The task is in compiled code, or is beginning or ending."
     )
+    if "ISTHMUS_DRIVER_NOTES" in os.environ and not formatted(stacks):
+        # This driver may be waiting for a script. Then no thread competes for the GIL.
+        from isthmus_bridge.debugging import scripts
+
+        if text := scripts.describe():
+            lack = f"{lack}\n{text}" if is_idle else text
     others = [
         (f"Another thread of its process, {thread.name}", _callers(threads.get(thread.ident or 0)))
         for thread in threading.enumerate()
