@@ -21,9 +21,11 @@ from isthmus_bridge.shipping.modules import MODULES, WORKING
 from isthmus_bridge.shipping.sessions import PLANNED, tenants
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from pathlib import Path
 
     from isthmus_bridge import results
+    from isthmus_bridge.shipping.folders import File
 
 __all__ = ["main"]
 
@@ -103,8 +105,13 @@ class DriverExecutor(executor.Executor):
 
 def main() -> None:
     """Takes the place of `isthmus_bridge.executor.main`."""
-    tenants.write = lambda _folder, files: run_folder.create(files)
+    tenants.write = _write_own
     executor.main(DriverExecutor)
+
+
+def _write_own(folder: str, files: Mapping[str, File]) -> str:  # noqa: ARG001 - see `Tenants`
+    """The folder that the worker names is shared among tasks, and ends with their client."""
+    return run_folder.create(files)
 
 
 def _task() -> tuple[str, int]:

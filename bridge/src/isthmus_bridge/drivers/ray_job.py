@@ -43,6 +43,11 @@ def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -
     known = {name: value for name, value in variables.items() if name not in own} | plain
     run = _description(shipped, known) | {"keeps_copy": bool(given.get("working_dir"))}
     escaped = {name: value.replace("$", _DOLLAR) for name, value in variables.items()}
+    if not (shipped.working_dir or shipped.modules) and (given.get("image_uri") or given.get("container")):
+        # Ray allows no files beside an image.
+        return given | {
+            "env_vars": {name: one for name, one in escaped.items() if one != startup.UNSET} | own
+        }
     escaped[startup.RUN + current.name()] = json.dumps(run).replace("$", _DOLLAR)
     # A task may replace either this or the working_dir, so both have the module.
     modules = [*(given.get("py_modules") or ()), startup.__file__]
@@ -107,7 +112,9 @@ def _pack_folder(archive: Path, shipped: current.Shipped, room: int) -> None:
     paths = {str(path.relative_to(shipped.working_dir)): path for path in _below(shipped.working_dir)}
     sent = run_folder.sent(os.path.dirname(shipped.working_dir))
     if sum(path.stat().st_size for path in paths.values()) > room:
-        paths = {name: path for name, path in paths.items() if name in sent or path.is_dir()}
+        # An archive cannot have a name that is not in UTF-8.
+        wanted = (name for name, path in paths.items() if name in sent or path.is_dir())
+        paths = {name: paths[name] for name in wanted if room or name.isprintable()}
         if room:
             warnings.warn(
                 f"the folder of this driver has more than {room >> 20} MiB, so Ray's other machines get "
