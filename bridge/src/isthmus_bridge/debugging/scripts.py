@@ -7,6 +7,7 @@ import os
 import re
 import signal
 import socket
+import sys
 import time
 from pathlib import Path
 from typing import Final
@@ -19,7 +20,6 @@ __all__ = ["describe"]
 _ANSWER_SECONDS, _DUMP_SECONDS = 0.2, 0.05
 #: A reader wants the script, and a sample of its pool.
 _PROCESSES_MAX: Final = 8
-_FIRST_REAL_TIME: Final = 1 << (signal.SIGRTMIN - 1)
 _DUMP_BIT: Final = 1 << (listener.DUMP_SIGNAL - 1)
 
 
@@ -60,7 +60,8 @@ def _threads(process: int) -> list[Path]:
 
 
 def _connect(process: int) -> socket.socket | None:
-    connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    connection = socket.socket(socket.AF_UNIX)
+    connection.setblocking(False)
     # The questions to a process that does not answer may have filled its backlog.
     with contextlib.suppress(OSError):
         try:
@@ -111,7 +112,8 @@ def _dump(process: int, until: float) -> str:
 
 
 def _takes_dump_signal(thread: Path) -> bool:
+    assert sys.platform == "linux"
     status = dict(re.findall(r"(\w+):\s+(\S+)", (thread / "status").read_text(errors="replace")))
     # A program that handles another real-time signal has probably replaced the handlers of all.
-    is_ours = int(status["SigCgt"], 16) & -_FIRST_REAL_TIME == _DUMP_BIT
+    is_ours = int(status["SigCgt"], 16) & -(1 << (signal.SIGRTMIN - 1)) == _DUMP_BIT
     return is_ours and status["State"] == "R" and not int(status["SigBlk"], 16) & _DUMP_BIT
