@@ -32,7 +32,8 @@ def address(process: int) -> bytes:
 
 def peer(connection: _socket.socket) -> tuple[int, int]:
     """The process and the user at the other end."""
-    assert sys.platform == "linux"
+    if sys.platform != "linux":
+        raise OSError("drivers run only on Linux")
     process, user, _ = memoryview(connection.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED, 12)).cast(
         "I"
     )

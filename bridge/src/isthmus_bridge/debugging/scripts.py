@@ -112,7 +112,8 @@ def _dump(process: int, until: float) -> str:
 
 
 def _takes_dump_signal(thread: Path) -> bool:
-    assert sys.platform == "linux"
+    if sys.platform != "linux":
+        return False
     status = dict(re.findall(r"(\w+):\s+(\S+)", (thread / "status").read_text(errors="replace")))
     # A program that handles another real-time signal has probably replaced the handlers of all.
     is_ours = int(status["SigCgt"], 16) & -(1 << (signal.SIGRTMIN - 1)) == _DUMP_BIT
