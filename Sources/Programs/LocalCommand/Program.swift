@@ -24,7 +24,9 @@ struct Verbs: AsyncParsableCommand {
         commandName: "isthmus-local",
         abstract: "The cluster of the quick build. Run `make build` for the whole `isthmus`.",
         version: "isthmus \(ProductVersion.text)",
-        subcommands: [Up.self, Scheduler.self, Worker.self, Keys.self, Version.self, Other.self],
+        subcommands: [
+            Up.self, Scheduler.self, Worker.self, Keys.self, Backup.self, Version.self, Other.self,
+        ],
         defaultSubcommand: Other.self)
 }
 

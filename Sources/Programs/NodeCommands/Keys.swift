@@ -2,15 +2,17 @@ package import ArgumentParser
 internal import LocalCluster
 internal import Posix
 internal import SessionTransport
+internal import TaskModel
 
 /// `isthmus keys`
 package struct Keys: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        abstract: "Make the keys that tcp addresses need.",
+        abstract: "Make the keys that tcp addresses need, add one, or revoke one.",
         discussion: """
             Writes scheduler.key, client.key, worker.key, operator.key and authorized (the keys that the \
             scheduler admits), each readable by you alone. The scheduler takes the folder, every other \
-            process its own file. Existing keys are never overwritten.
+            process its own file. Existing keys are never overwritten. A scheduler that runs follows \
+            --add and --revoke within seconds.
             """)
 
     @Option(help: ArgumentHelp("Folder to write to; made with mode 0700 if missing.", valueName: "dir"))
@@ -19,13 +21,52 @@ package struct Keys: ParsableCommand {
     @Flag(help: "Only add a gossip key to the scheduler.key and worker.key of a folder that has none.")
     var addGossip = false
 
+    @Option(help: ArgumentHelp("Only add the key NAME.key to the scheduler's folder.", valueName: "name"))
+    var add: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "The role of the added key: client, worker or operator. Default: client.", valueName: "role"))
+    var role: String?
+
+    @Option(help: ArgumentHelp("Only revoke the key with this name in authorized.", valueName: "name"))
+    var revoke: String?
+
+    /// NAME.key has to be the name of a file.
+    private static let nameBytesMax = 200
+
     package init() {}
 
-    package func validate() throws { try OptionChecks.text(directory, "--directory", "a folder") }
+    package func validate() throws {
+        try OptionChecks.text(directory, "--directory", "a folder")
+        try OptionChecks.text(revoke, "--revoke", "the name of a key")
+        guard [addGossip, add != nil, revoke != nil].count(where: { $0 }) <= 1 else {
+            throw ValidationError("give only one of --add, --revoke and --add-gossip")
+        }
+        guard role == nil || add != nil else { throw ValidationError("--role needs --add") }
+        _ = try addedRole()
+        guard let add else { return }
+        let isPlain = add.allSatisfy { $0.isLetter || $0.isNumber || "._-@".contains($0) }
+        guard isPlain, (1...Self.nameBytesMax).contains(add.utf8.count), !add.hasPrefix(".") else {
+            throw ValidationError(
+                "--add takes a name of letters, digits and . _ - @, with at most \(Self.nameBytesMax) bytes "
+                    + "and no dot at its start")
+        }
+    }
+
+    private func addedRole() throws -> Role {
+        let roles: [Role] = [.client, .worker, .operator]
+        guard let found = roles.first(where: { "\($0)" == role ?? "client" }) else {
+            throw ValidationError("--role is client, worker or operator")
+        }
+        return found
+    }
 
     package func run() throws {
         let folder = ClusterPlaces.absolute(directory)
         if addGossip { return try addGossipKey(to: folder) }
+        if let add { return try addKey(add, to: folder) }
+        if let revoke { return try revokeKey(revoke, in: folder) }
         do throws(TransportError) {
             try writeNewKeys(folder: folder)
         } catch {
@@ -39,6 +80,28 @@ package struct Keys: ParsableCommand {
               client     Client("tcp://HOST:PORT", keys="client.key")
             Copy worker.key and client.key to where they are needed, over a safe channel.
 
+            """)
+    }
+
+    private func addKey(_ name: String, to folder: String) throws {
+        let path = try KeyFolder(editing: folder).add(name, as: try addedRole())
+        try Screen.show(
+            """
+            Wrote \(path). Copy it to where it is needed, over a safe channel.
+            A scheduler with this folder admits it after a second. Copy `authorized` to all other schedulers.
+
+            """)
+    }
+
+    private func revokeKey(_ name: String, in folder: String) throws {
+        let roles = try KeyFolder(editing: folder).revoke(name)
+        let gossip =
+            "Its holder still has the gossip key; see docs/deploy/network.md for how to change that.\n"
+        try Screen.show(
+            """
+            Revoked \(name). A scheduler with this folder ends its sessions after three seconds.
+            Copy `authorized` to all other schedulers.
+            \(roles.contains(.worker) ? gossip : "")
             """)
     }
 

@@ -78,7 +78,9 @@ package struct StateOptions: ParsableArguments {
 
     package static let passwordVariable = "ISTHMUS_REDIS_PASSWORD"
 
-    package var isURL: Bool { state?.split(separator: "/").first?.hasSuffix(":") == true }
+    package var isURL: Bool { state.map(Self.isURL) == true }
+
+    static func isURL(_ text: String) -> Bool { text.split(separator: "/").first?.hasSuffix(":") == true }
 
     package var journalFolder: String? { isURL ? nil : state.map(ClusterPlaces.absolute) }
 
@@ -99,6 +101,7 @@ package struct StateOptions: ParsableArguments {
 
     package func apply(to configuration: inout SchedulerConfiguration) {
         configuration.repairsState = stateRepair
+        configuration.leavesSocket = state != nil
         if let brokerMemory { configuration.serviceBytesMax = Int(clamping: brokerMemory.bytes) }
         if let resultsRetention { configuration.resultsRetention = resultsRetention }
         if let resultsMax { configuration.resultsBytesMax = Int(clamping: resultsMax.bytes) }

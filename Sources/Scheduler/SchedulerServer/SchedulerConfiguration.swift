@@ -13,6 +13,11 @@ package struct SchedulerConfiguration: Sendable {
     package var addresses: [String]
     /// The folder that `isthmus keys` has created. Required for tcp addresses.
     package var keysDirectory: String?
+    /// Whether changes of its allow-list count while the scheduler runs.
+    package var watchesKeys = true
+    /// Whether its socket file stays, so that new clients wait for the next scheduler as they do after a
+    /// crash. Only another process can then listen there.
+    package var leavesSocket = false
     /// Whether running tasks may be clients with the key of their worker.
     package var givesTasksAccess = true
     /// Maximum number of unfinished tasks, and of their payload bytes, per client.

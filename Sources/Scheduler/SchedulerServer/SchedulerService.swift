@@ -64,8 +64,11 @@ package final class SchedulerService: Service {
 
     private func stop(atOnce: Bool) {
         if atOnce { signal.stopAtOnce() } else { signal.stopGracefully() }
-        // This wakes the loop. If the mailbox is full, the loop has been woken already. If it is closed, the
-        // loop has ended.
+        wake()
+    }
+
+    private func wake() {
+        // If the mailbox is full, the loop has been woken already. If it is closed, the loop has ended.
         _ = try? mailbox.post(ControlRequest(answer: { _ in }, abandon: {}))
     }
 
@@ -95,7 +98,10 @@ package final class SchedulerService: Service {
     private func serve() throws {
         var store = try openStore()
         defer { store.close() }
-        let acceptor = try Acceptor(acceptorConfiguration(leaderLease: store.lease), context: context)
+        let settings = try acceptorConfiguration(leaderLease: store.lease)
+        let acceptor = try Acceptor(settings, context: context)
+        let watching = settings.keyWatch?.follow(logger: logger) { self.wake() }
+        defer { watching?.cancel() }
         try acceptor.watch(mailbox.pollDescriptor, bit: SchedulerLoop.mailboxBit)
         if let descriptor = store.pollDescriptor {
             try acceptor.watch(descriptor, bit: SchedulerLoop.stateBit)
@@ -176,6 +182,8 @@ package final class SchedulerService: Service {
             addresses.append(address)
         }
         var acceptor = AcceptorConfiguration(addresses: addresses, keys: keys, epoch: Epoch(0))
+        if configuration.watchesKeys { acceptor.keyWatch = keys.map(AllowListWatch.init) }
+        acceptor.leavesSockets = configuration.leavesSocket
         acceptor.sessionsMax = Limits.sessionsMax + Limits.workersMax
         acceptor.clientLease = configuration.clientLease
         acceptor.clientLeaseMax = max(configuration.clientLease, configuration.clientLeaseMax)

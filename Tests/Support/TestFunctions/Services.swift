@@ -27,6 +27,15 @@ func registerServiceFunctions(in registry: inout TaskRegistry) {
     registry.register("reportHalf") { () async throws -> Bool in
         try await TaskContext.current?.reportProgress(1, of: 2, message: "half") ?? false
     }
+    registry.register("putInGap") { (folder: String) async throws -> String in
+        _ = FileManager.default.createFile(atPath: folder + "/swift.runs", contents: nil)
+        while !FileManager.default.fileExists(atPath: folder + "/gap") {
+            try await Task.sleep(for: .milliseconds(10))
+        }
+        _ = FileManager.default.createFile(atPath: folder + "/swift.asks", contents: nil)
+        _ = try await client().queue("swift").put(1).value
+        return "swift"
+    }
     // Neither its put nor its acknowledgement is awaited.
     registry.register("relay") { (from: String, to: String) async throws -> Int in
         let message = try await client().queue(from, of: Int.self).get()

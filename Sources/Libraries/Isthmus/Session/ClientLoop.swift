@@ -71,7 +71,7 @@ final class ClientLoop {
         self.settings = settings
         let now = MonotonicClock.now
         // A task's scheduler exists, so its silence is an outage.
-        patienceEnds = now + (settings.purpose == .tasks ? Limits.returnTimeMax : Limits.connectTimeout)
+        patienceEnds = now + (settings.isOfOwnCluster ? Limits.returnTimeMax : Limits.connectTimeout)
         do {
             connector = try Connector(configuration, session: session.id, context: Context(), now: now)
         } catch {

@@ -56,6 +56,12 @@ struct ClientSettings: Sendable {
     /// Whether the hello names a batch.
     var hasBatch: Bool { !name.isEmpty && purpose != .tasks }
 
+    /// Whether a task, or a process that it has started, connects to the cluster that runs it.
+    var isOfOwnCluster: Bool {
+        address == environmentVariable("ISTHMUS_SCHEDULER")
+            && environmentVariable("ISTHMUS_EXECUTOR_LIFE") != nil || purpose == .tasks
+    }
+
     /// How long to try to reach a lost scheduler; nil: no limit.
     func patience(isDurable: Bool, outageMax: Interval) -> Interval? {
         guard reconnectTimeout == Client.unsetTimeout else { return reconnectTimeout.map(milliseconds) }

@@ -42,6 +42,7 @@ final class EngineAccess: Sendable {
             if usesTCP, scheduler.keysDirectory == nil {
                 try writeNewKeys(folder: folder)
                 scheduler.keysDirectory = folder
+                scheduler.watchesKeys = false
             }
             if usesTCP, !bringsKeys { settings.keys = try Self.keys(in: folder) }
             settings.lasting = scaling.isDurable && (hasKeys || !usesTCP)

@@ -30,7 +30,7 @@ struct AdmissionLog {
         switch failure {
         case .unknownKey(let origin):
             metadata["peer"] = "\(origin)"
-            metadata["advice"] = "add its line of `authorized` to that of this scheduler, and start it again"
+            metadata["advice"] = "add its line of `authorized` to that of this scheduler, unless revoked"
             logger.warning("a peer was refused: its key is not on the list", metadata: metadata)
         case .handshakeFailed(let address):
             metadata["address"] = "\(address)"

@@ -42,6 +42,9 @@ final class JournalReader {
     /// The largest epoch of which there is a trace.
     var epoch: UInt64 { max(files.epochs.last ?? 0, parser?.header?.epoch ?? 0) }
 
+    /// The records before this offset are a snapshot.
+    var snapshotEnd: Int { parser?.header?.snapshotEnd ?? SegmentHeader.recordsStart }
+
     /// Whether the last process may have ended before the name of the segment was durable. Older segments are
     /// only removed after that, and the file of an epoch is only made after that.
     var isNameInDoubt: Bool { files.segments.count > 1 || epoch > files.epochs.last ?? 0 }

@@ -7,6 +7,8 @@ final class AcceptedSession {
     let link: OutgoingLink
     let role: Role
     let keyName: String?
+    /// That of its last connection; nil unless that was over tcp.
+    var publicKey: String?
     /// The protocol versions that the peer supports.
     let versions: ClosedRange<UInt16>
     /// The connection of the session; nil while there is none.

@@ -147,6 +147,7 @@ package final class Acceptor {
     /// Sends what was written to all links, sends acknowledgements and checks leases. Call it at the end of
     /// each turn.
     package func flush(now: Instant) {
+        if let list = configuration.keyWatch?.take() { admit(only: list, now) }
         // The indices stay valid if a session ends during this loop. No records are written meanwhile.
         var held = 0
         heldDue = .distantFuture

@@ -5,6 +5,10 @@ package struct AcceptorConfiguration: Sendable {
     package var addresses: [Address]
     /// Required for tcp addresses.
     package var keys: SchedulerKeys?
+    /// Reports the changes of their allow-list.
+    package var keyWatch: AllowListWatch?
+    /// Whether the files of Unix sockets outlast the process, as they do after a crash.
+    package var leavesSockets = false
     package var epoch: Epoch
     /// The limits of all sessions. Their heartbeats and leases are set below.
     package var policy = SessionPolicy()

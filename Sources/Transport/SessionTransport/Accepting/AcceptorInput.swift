@@ -123,11 +123,12 @@ extension Acceptor {
             }
             takeOver(route, from: entry, now)
             table.move(entry, to: route)
+            entry.publicKey = publicKey
             absorb(event, entry, now)
             exemptFromStallTimeout(entry)
         } else {
             open(hello, event, keyName: key?.name, route, now)
-            if let entry = table[hello.session] { entry.hearing = hearing }
+            if let entry = table[hello.session] { (entry.hearing, entry.publicKey) = (hearing, publicKey) }
         }
     }
 
@@ -189,7 +190,7 @@ extension Acceptor {
     /// The role and the name that the allow-list gives to the key of a connection. A worker's key counts as
     /// a client's if the hello has a pass, which the server has to check; see `Hello.hasBorrowedKey`.
     private func keyOwner(_ publicKey: String?, of hello: Handshake) -> (role: Role, name: String)? {
-        guard let publicKey, let owner = configuration.keys?.authorized[publicKey] else { return nil }
+        guard let publicKey, let owner = configuration.keys?.list.keys[publicKey] else { return nil }
         let (role, name) = (owner.role, owner.name)
         guard role == .worker, hello.role == .client, let pass = TaskPass(hello.fields) else {
             return (role, name)

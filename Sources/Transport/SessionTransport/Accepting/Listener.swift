@@ -1,4 +1,5 @@
 import Posix
+import Synchronization
 import TaskModel
 internal import ZeroMQ
 
@@ -12,6 +13,16 @@ package enum AdmissionFailure: Hashable, Sendable {
     case noDescriptors(at: String)
 }
 
+/// The socket file of a listener, which is removed with the last reference.
+private final class ClaimedPath: Sendable {
+    /// Those that stay until the process ends, and whose files stay after that.
+    static let kept = Mutex<[ClaimedPath]>([])
+
+    private let path: ListeningPath
+
+    init(_ file: String) throws(PosixError) { path = try ListeningPath(claiming: file) }
+}
+
 /// A listening socket of the scheduler.
 final class Listener {
     let channel: any Channel
@@ -22,14 +33,14 @@ final class Listener {
     let isLocal: Bool
     /// Whether the channel is known to have had no input when this turn began.
     var isQuiet = false
-    private let path: ListeningPath?
+    private let path: ClaimedPath?
     private let streams: StreamChannel?
     private var failures: [AdmissionFailure] = []
 
     init(
         at address: Address, _ configuration: AcceptorConfiguration, context: Context
     ) throws(TransportError) {
-        var claimed: ListeningPath?
+        var claimed: ClaimedPath?
         do {
             switch address {
             case .inproc(let name):
@@ -42,7 +53,7 @@ final class Listener {
                     throw TransportError("\(address) is not in a directory of its own")
                 }
                 try makePrivateDirectory(String(file[..<slash]))
-                claimed = try ListeningPath(claiming: file)
+                claimed = try ClaimedPath(file)
                 let access = PortRules.Access.sameUser(
                     connectionsMax: configuration.sessionsMax * Limits.connectionsPerSessionMax,
                     stallTimeout: configuration.stallTimeout)
@@ -69,6 +80,7 @@ final class Listener {
             throw TransportError("cannot listen at \(address): \(error)")
         }
         path = claimed
+        if configuration.leavesSockets, let claimed { ClaimedPath.kept.withLock { $0.append(claimed) } }
         streams = channel as? StreamChannel
         guard let streams else { return }
         streams.whenRefused = { [unowned self] fault, host in
@@ -95,6 +107,10 @@ final class Listener {
         if let streams, streams.releaseReserveIfNeeded(reserve) {
             tell(.noDescriptors(at: address.description))
         }
+    }
+
+    func use(_ keys: CurveKeys, revoking revoked: Set<String>, now: Instant) {
+        if isKeyed { streams?.use(keys, revoking: revoked, now: now) }
     }
 
     /// The connection of a peer that has shown a key; nil for other transports.

@@ -36,7 +36,7 @@ struct Troubles {
         case .keyRefused:
             let text =
                 "the scheduler at \(address) does not accept this key: is it in the file `authorized` of "
-                + "the scheduler's folder of keys, which is read when it starts?"
+                + "the scheduler's folder of keys?"
             set(place, (.key, text))
         case .handshakeFailed:
             let text =

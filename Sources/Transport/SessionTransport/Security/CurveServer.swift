@@ -38,7 +38,8 @@ final class CurveServer {
     /// Inside of a box, this flag marks a command.
     private static let commandFlag: UInt8 = 2
 
-    private let keys: CurveKeys
+    /// The allow-list may change during a handshake.
+    var keys: CurveKeys
     private var phase = Phase.awaitsHello
     private var lastSent: UInt64 = 0
     private var lastReceived: UInt64 = 0

@@ -26,25 +26,17 @@ package struct PeerKeys: Sendable {
 /// The keys that the scheduler needs to listen on tcp: its own pair and the allow-list.
 package struct SchedulerKeys: Sendable {
     let pair: KeyPair
-    /// By their public keys.
-    let authorized: [String: AuthorizedKey]
+    var list: AllowList
 
     var curve: CurveKeys {
-        CurveKeys(publicKey: pair.publicKey, secretKey: pair.secretKey, allowed: Set(authorized.keys))
+        CurveKeys(publicKey: pair.publicKey, secretKey: pair.secretKey, allowed: Set(list.keys.keys))
     }
 
     /// Reads `scheduler.key` and `authorized` from a folder. Throws if other users can read the files.
     package init(readingFolder folder: String) throws(TransportError) {
         pair = try KeyFile(reading: folder + "/scheduler.key").pair()
-        authorized = Dictionary(try readAuthorized(folder + "/authorized").map { ($0.publicKey, $0) }) { $1 }
+        list = try AllowList(readingFolder: folder)
     }
-}
-
-/// One line of the allow-list.
-struct AuthorizedKey: Hashable, Sendable {
-    let role: Role
-    let publicKey: String
-    let name: String
 }
 
 /// Implements `isthmus keys`: writes scheduler.key, client.key, worker.key, operator.key and authorized with
@@ -53,28 +45,30 @@ package func writeNewKeys(folder: String) throws(TransportError) {
     do {
         try makePrivateDirectory(folder)
         let scheduler = try makeCurveKeyPair()
-        let gossip = GossipKey().line
+        let gossip = GossipKey()
         var authorized = "# ROLE PUBLIC-KEY NAME: who may connect. Delete a line to lock its owner out.\n"
         for role in [Role.client, .worker, .operator] {
-            let pair = try makeCurveKeyPair()
-            let text = """
-                role \(role)
-                public \(pair.publicKey)
-                secret \(pair.secretKey)
-                scheduler \(scheduler.publicKey)
-
-                """
-            try writeNewFile("\(folder)/\(role).key", Array((role == .worker ? text + gossip : text).utf8))
-            authorized += "\(role) \(pair.publicKey) \(role)\n"
+            let publicKey = try writePeerKey(
+                at: "\(folder)/\(role).key", role: role, scheduler: scheduler.publicKey,
+                gossip: role == .worker ? gossip : nil)
+            authorized += "\(role) \(publicKey) \(role)\n"
         }
         let text = "role scheduler\npublic \(scheduler.publicKey)\nsecret \(scheduler.secretKey)\n"
         try writeNewFile("\(folder)/authorized", Array(authorized.utf8))
-        try writeNewFile("\(folder)/scheduler.key", Array((text + gossip).utf8))
+        try writeNewFile("\(folder)/scheduler.key", Array((text + gossip.line).utf8))
     } catch let error as PosixError where error.isExists {
         throw TransportError("\(error): keys are never overwritten; choose another folder or delete it")
     } catch {
         throw TransportError("cannot write keys: \(error)")
     }
+}
+
+/// Writes the file of a new key pair, and returns its public key.
+func writePeerKey(at path: String, role: Role, scheduler: String, gossip: GossipKey?) throws -> String {
+    let pair = try makeCurveKeyPair()
+    let text = "role \(role)\npublic \(pair.publicKey)\nsecret \(pair.secretKey)\nscheduler \(scheduler)\n"
+    try writeNewFile(path, Array((text + (gossip?.line ?? "")).utf8))
+    return pair.publicKey
 }
 
 extension Role {
@@ -129,24 +123,14 @@ private struct KeyFile {
     }
 }
 
-private func readAuthorized(_ path: String) throws(TransportError) -> [AuthorizedKey] {
-    var keys: [AuthorizedKey] = []
-    for line in try privateLines(path) {
-        let words = line.words(atMost: 3)
-        guard words.count == 3, let role = Role(name: words[0]), role != .scheduler, words[1].utf8.count == 40
-        else {
-            throw TransportError("\(path), line \(line.number): this is not ROLE PUBLIC-KEY NAME")
-        }
-        keys.append(AuthorizedKey(role: role, publicKey: words[1], name: words[2]))
-    }
-    return keys
-}
-
 /// The lines of a file that only this user can access, without empty lines and comments.
 func privateLines(_ path: String) throws(TransportError) -> [TypedLine] {
+    TypedLine.all(in: try privateBytes(path)).filter { !$0.text.hasPrefix("#") }
+}
+
+func privateBytes(_ path: String) throws(TransportError) -> [UInt8] {
     do {
-        let bytes = try readPrivateFile(path, bytesMax: Limits.keyFileBytesMax)
-        return TypedLine.all(in: bytes).filter { !$0.text.hasPrefix("#") }
+        return try readPrivateFile(path, bytesMax: Limits.keyFileBytesMax)
     } catch {
         throw TransportError("\(error)")
     }

@@ -13,7 +13,7 @@ package struct PortRules {
         case provedByMessage
     }
 
-    let access: Access
+    var access: Access
     let messageBytesMax: Int
     /// Messages that wait for one peer. Further ones are not sent.
     let unsentMessagesMax: Int
@@ -35,7 +35,7 @@ package final class StreamChannel: Channel {
         init(_ descriptor: consuming FileDescriptor) { self.descriptor = descriptor }
     }
 
-    private let rules: PortRules
+    private var rules: PortRules
     private var listeners: [ListeningSocket] = []
     private var strangers = Strangers<UInt32, String>(descriptorsMax: Machine.descriptorsMax)
     /// Called with the address of each stranger that is closed for what it has sent.
@@ -115,6 +115,7 @@ package final class StreamChannel: Channel {
             while true {
                 switch try input.next(of: stream) {
                 case .hungry: return nil
+                case .message where stream.isRevoked: _ = stream.reader.takeMessage(from: peer)
                 case .message: return stream.reader.takeMessage(from: peer)
                 case .handshake(let answer):
                     stream.sendHandshake(answer)
@@ -273,6 +274,19 @@ package final class StreamChannel: Channel {
         strangers.remove(peer)
     }
 
+    /// Replaces the keys of a port with CURVE. The connections of revoked keys deliver nothing more. They are
+    /// closed with the delay of a stranger, because a reset could overtake the reason that was sent to them.
+    func use(_ keys: CurveKeys, revoking revoked: Set<String>, now: Instant) {
+        rules.access = .curve(keys)
+        for (peer, stream) in streams {
+            guard let curve = stream.reader.curve else { continue }
+            curve.keys = keys
+            guard let key = curve.peerKey, revoked.contains(key) else { continue }
+            stream.isRevoked = true
+            greeting.append((peer, now + rules.handshakeTimeout))
+        }
+    }
+
     /// Nil if the connection has ended. `reads` changes whenever bytes arrive.
     package func state(of peer: UInt32) -> (isReady: Bool, isBlocked: Bool, reads: Int)? {
         streams[peer].map { ($0.isReady, $0.isBlocked, $0.reads) }
@@ -343,7 +357,9 @@ package final class StreamChannel: Channel {
     package func endTurn(now: Instant) {
         wasPolled = false
         while let (peer, deadline) = greeting.first {
-            if let stream = streams[peer], !stream.isReady || stream.reader.allowance != nil {
+            if let stream = streams[peer],
+                !stream.isReady || stream.reader.allowance != nil || stream.isRevoked
+            {
                 guard now >= deadline else { break }
                 close(peer)
             }

@@ -28,6 +28,8 @@ final class ZmtpStream {
     var isSuspect = false
     /// Whether the connection is kept even if the peer does not read.
     var isExempt = false
+    /// Whether the key of the peer was revoked after its handshake.
+    var isRevoked = false
     /// The process that has connected; 0 if it is not known.
     var process: Int32 = 0
 

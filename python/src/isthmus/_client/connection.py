@@ -31,7 +31,7 @@ from .._outcomes import surveyors
 from .._owner import engine_of
 from .._submitter import Submitter, makes_cached_calls
 from .._ties.values import Tie
-from .._transport.addresses import check_address, needs_keys, search_at
+from .._transport.addresses import check_address, is_own_cluster, needs_keys, search_at
 from .._transport.keys import Keys
 from ..options import TaskOptions
 from . import metric_outlet, process_events
@@ -143,7 +143,7 @@ class Connection:
             from .._transport.task_keys import access_of_task
 
             keys, hello = access_of_task()
-        check_address(address, keys)
+        check_address(address, keys, is_awaited=is_own_cluster(address))
         hello |= introduction(address, given.name, given.lease, given.durability, given.is_detached)
         if given.discards:
             hello["discard"] = True

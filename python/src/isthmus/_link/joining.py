@@ -8,7 +8,6 @@ welcome shows that the session was restored. Values that were on their way are f
 from __future__ import annotations
 
 import logging
-import os
 from collections.abc import Mapping
 from functools import partial
 from typing import Final
@@ -17,6 +16,7 @@ from .._base import limits
 from .._ledger import Ledger
 from .._protocol import wire
 from .._protocol.session import Session
+from .._transport.addresses import is_own_cluster
 from .._transport.search import NOT_LEADING, Search, number
 from ..errors import ClusterError, SessionRefused, VersionMismatch
 from .ending import Ending
@@ -52,7 +52,7 @@ class Joining:
         #: Only a durable session has one.
         self.history: History | None = None
         self._hello = hello
-        is_own = "parent" in hello and search.address == os.environ.get("ISTHMUS_SCHEDULER")
+        is_own = is_own_cluster(search.address)
         #: How long the first welcome may take. The scheduler of a task exists, so its silence is an outage.
         self.connect_seconds = limits.RETURN_SECONDS if is_own else limits.CONNECT_SECONDS
         #: The field `begun` of the last welcome, and whether the link that it belongs to has ended.

@@ -38,6 +38,11 @@ def needs_keys(addresses: str) -> bool:
     return any(address.startswith("tcp:") for address in split(addresses))
 
 
+def is_own_cluster(addresses: str) -> bool:
+    """Whether this process belongs to a task of that cluster, whose absence is then only an outage."""
+    return addresses == os.environ.get("ISTHMUS_SCHEDULER") and "ISTHMUS_EXECUTOR_LIFE" in os.environ
+
+
 def check_address(addresses: str, keys: Keys | None, *, is_awaited: bool = False) -> None:
     """Raise `ClusterError` if the list cannot work. `is_awaited`: the scheduler may be started later."""
     found = split(addresses)

@@ -1,0 +1,132 @@
+"""Keys are added and revoked while the scheduler runs, and only their holders notice."""
+
+from __future__ import annotations
+
+import shutil
+import stat
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import cluster_tasks as tasks
+import pytest
+import zmq
+from kit.cluster import BINARY, DEADLINE_SECONDS, eventually
+from kit.network import Network
+from kit.state import lines
+
+import isthmus
+
+
+def edit(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+    command = [BINARY, "keys", "--directory", folder, *arguments]
+    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=DEADLINE_SECONDS)
+
+
+def connect(network: Network, name: str) -> isthmus.Client:
+    client = isthmus.Client(network.address, keys=network.cluster.directory / "keys" / f"{name}.key")
+    network.cluster.clients.append(client)
+    return client
+
+
+def await_log(network: Network, words: str) -> None:
+    eventually(lambda: words in network.cluster.log("scheduler"), f"the scheduler says {words}")
+
+
+@pytest.mark.parametrize("is_durable", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_only_the_holders_of_revoked_keys_are_disturbed(cluster, is_durable):
+    folder, keys = cluster.directory, cluster.directory / "keys"
+    network = Network.start(cluster, own=("--state", str(folder / "state")) if is_durable else ())
+    network.workers("stays")
+    assert edit(keys, "--add", "guest").returncode == 0
+    assert edit(keys, "--add", "spot", "--role", "worker").returncode == 0
+    await_log(network, "spot")
+    cluster.worker("--keys", str(keys / "spot.key"), name="spot", address=network.address)
+    own, guest, gate = connect(network, "client"), connect(network, "guest"), folder / "gate"
+    logs = [folder / "first", folder / "second"]
+    running = [own.submit(tasks.append_and_wait, str(log), str(gate)) for log in logs]
+    eventually(lambda: all(map(lines, logs)), "each worker runs a task")
+    assert guest.lock("held").acquire(timeout=DEADLINE_SECONDS)
+    waiting = guest.submit(tasks.double, 1)
+
+    cluster.expected_dead.add("spot")
+    assert edit(keys, "--revoke", "guest").returncode == 0
+    assert "gossip" in edit(keys, "--revoke", "spot").stdout
+    with pytest.raises(isthmus.SessionRefused, match="revoked"):
+        waiting.result(DEADLINE_SECONDS)
+    assert cluster.processes["spot"].wait(DEADLINE_SECONDS) == 1
+    assert "revoked" in cluster.log("spot")
+    with pytest.raises(isthmus.SessionRefused, match="does not accept"):
+        connect(network, "guest")
+
+    gate.touch()
+    assert [future.result(DEADLINE_SECONDS) for future in running] == ["done", "done"]
+    assert sorted(len(lines(log)) for log in logs) == [1, 2]
+    assert own.lock("held").acquire(timeout=DEADLINE_SECONDS)
+    assert "connection to the scheduler is gone" not in cluster.log("stays")
+
+
+def test_a_connection_without_a_session_ends_with_its_key(cluster):
+    network, keys = Network.start(cluster), cluster.directory / "keys"
+    values = dict(line.encode().split() for line in (keys / "client.key").read_text().splitlines())
+    with zmq.Context() as context, context.socket(zmq.DEALER) as peer:
+        peer.linger, peer.curve_serverkey = 0, values[b"scheduler"]
+        peer.curve_publickey, peer.curve_secretkey = values[b"public"], values[b"secret"]
+        with peer.get_monitor_socket(zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_DISCONNECTED) as events:
+            peer.connect(network.address)
+            assert events.poll(DEADLINE_SECONDS * 1_000)
+            events.recv_multipart()
+            assert edit(keys, "--revoke", "client").returncode == 0
+            assert events.poll(DEADLINE_SECONDS * 1_000)
+            peer.disable_monitor()
+
+
+def test_a_list_that_is_not_whole_changes_nothing(cluster):
+    network, keys = Network.start(cluster), cluster.directory / "keys"
+    listed, client = keys / "authorized", connect(network, "client")
+    assert edit(keys, "--add", "late").returncode == 0
+    await_log(network, "added=late")
+    late, whole = connect(network, "late"), listed.read_text()
+    other = shutil.copytree(keys, cluster.directory / "other")
+    assert edit(other, "--add", "stranger").returncode == 0
+    shutil.copy(other / "stranger.key", keys)
+    with_stranger = (other / "authorized").read_text()
+    for damage, words in [
+        (lambda: listed.write_text(""), "has no key"),
+        (lambda: listed.write_text(whole[: whole.index(" worker\n") + 3]), "ends in the middle of line 3"),
+        (lambda: listed.write_text(with_stranger + "client\n"), "line 7: this is not"),
+        (listed.unlink, "No such file"),
+    ]:
+        damage()
+        await_log(network, words)
+        late.queue("alive").put(1).result(DEADLINE_SECONDS)
+        with pytest.raises(isthmus.SessionRefused, match="does not accept"):
+            connect(network, "stranger")
+    assert connect(network, "late").is_open
+
+    # An editor renames one key, deletes the last line, and writes no line end.
+    listed.touch(0o600)
+    listed.write_text("\n".join(whole.splitlines()[:-1]).replace(" client\n", " renamed\n"))
+    eventually(lambda: not late.is_open, "the deleted key is revoked")
+    assert client.queue("alive").get(timeout=DEADLINE_SECONDS).value == 1
+
+
+def test_editors_take_turns_and_refuse_mistakes(cluster):
+    keys, names = cluster.make_keys(), [f"team-{number}" for number in range(6)]
+    with ThreadPoolExecutor(len(names)) as threads:
+        assert {done.returncode for done in threads.map(lambda name: edit(keys, "--add", name), names)} == {0}
+    before = {path: path.read_bytes() for path in keys.iterdir()}
+    assert set(names) < set(lines(keys / "authorized"))
+    assert {stat.S_IMODE(path.stat().st_mode) for path in before} == {0o600}
+    for arguments, words in [
+        (("--add", "team-0"), "has a key named team-0"),
+        (("--add", "scheduler"), "never overwritten"),
+        (("--add", "../outside"), "letters"),
+        (("--add", "new", "--role", "scheduler"), "client, worker or operator"),
+        (("--revoke", "taem-0"), "team-0, team-1"),
+        (("--revoke", "team-0", "--add", "new"), "only one"),
+    ]:
+        done = edit(keys, *arguments)
+        assert done.returncode != 0
+        assert words in done.stderr
+    assert before == {path: path.read_bytes() for path in keys.iterdir()}
