@@ -14,7 +14,7 @@ import struct
 import threading
 from typing import TYPE_CHECKING, Any, Final
 
-from tblib import pickling_support
+from tblib import pickling_support  # type: ignore[import-untyped]  # Dask needs it; it has no types
 
 from isthmus_bridge.drivers.dask_values import Sealed, SealedError, seal
 

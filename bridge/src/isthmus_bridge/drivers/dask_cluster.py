@@ -36,6 +36,7 @@ class Engine(distributed.LocalCluster):  # type: ignore[misc]
     _supports_scaling, _name = False, "LocalCluster"
     processes = shutdown_on_close = True
     shutdown_scheduler = False
+    status: Any
 
     def __init__(self, *args: Any, session: Session | None = None, **settings: Any) -> None:
         given = inspect.signature(distributed.LocalCluster.__init__).bind(self, *args, **settings).arguments

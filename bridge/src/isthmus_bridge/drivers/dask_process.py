@@ -260,9 +260,10 @@ def _report_writes(copies: list[str]) -> None:
 def main(facts: dict[str, Any]) -> None:
     """See `dask_worker.Plugin`."""
     os.set_inheritable(facts["descriptor"], False)
-    for stream in (sys.stdout, sys.stderr):
+    streams: list[Any] = [sys.stdout, sys.stderr]
+    for stream in streams:
         # With whole lines, the output of different workers does not mix.
-        stream.reconfigure(encoding="utf-8", line_buffering=True, write_through=False)  # type: ignore[union-attr]
+        stream.reconfigure(encoding="utf-8", line_buffering=True, write_through=False)
     dask.config.update(dask.config.config, facts["config"])
     dask.config.update(dask.config.config, pickle.loads(facts["changes"]))
     logging.getLogger("distributed").setLevel(logging.WARNING)

@@ -160,8 +160,9 @@ def separate_tokens(run: str) -> None:
 
     A key has only the name of such a function, so Dask would answer with the result of another version.
     """
-    from dask.base import normalize_token
+    import dask.base
 
+    normalize_token: Any = dask.base.normalize_token
     usual = normalize_token.dispatch(object)
 
     def normalize(value: Any) -> Any:

@@ -100,7 +100,7 @@ class _Process:
         """It is sent with the next call."""
         self.calls, self.used_at, self.has_ended = 0, time.monotonic(), False
         self._threads = ThreadPoolExecutor(CALLS_MAX, MARK)
-        handlers = {"inputs": self._inputs, "reach": self._reach, "on_loop": self._on_loop}
+        handlers: dict[str, Any] = {"inputs": self._inputs, "reach": self._reach, "on_loop": self._on_loop}
         self.channel = Channel(ours, handlers)
         threading.Thread(target=self.channel.serve, name=MARK, daemon=True).start()
         self._pipes: dict[int, Any] = {1: self.child.stdout, 2: self.child.stderr}
@@ -334,8 +334,8 @@ class Plugin(distributed.WorkerPlugin):  # type: ignore[misc]
             elif is_idle and not process.kept and not self.parcel["has_driver"]:
                 await self.stop()
             elif process.news:
-                self._watchers.add(telling := asyncio.ensure_future(process.call("")))
-                telling.add_done_callback(lambda done: (self._watchers.discard(done), done.exception()))
+                self._watchers.add(telling := asyncio.ensure_future(self.tell("")))
+                telling.add_done_callback(self._watchers.discard)
             await asyncio.sleep(LOOK_SECONDS)
 
     async def execute(self, order: Order, values: tuple[Any, ...]) -> Any:
