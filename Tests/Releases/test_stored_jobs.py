@@ -42,6 +42,8 @@ def check_failures(client: isthmus.Client) -> None:
         assert status.attempt >= calls, key
         with pytest.raises(kind, match=words) as raised:
             job.result(DEADLINE_SECONDS)
+        with pytest.raises(isthmus.ServiceError, match="cannot be retried"):
+            job.retry()
         if key.endswith("/retried"):
             assert (type(raised.value).__name__, raised.value.code) == ("Declined", status.attempt)
             assert (status.done, status.total, status.message) == (status.attempt, 3, "charging 12")

@@ -41,6 +41,7 @@ SERVICE_ROWS: dict[str, list[Row]] = {
             "Queue.peek*; Queue.status; QueueStatus*",
             "MessageQueue.peek*; MessageQueue.status; QueueStatus*",
         ),
+        Row("pausing it", "Queue.pause; Queue.resume", "MessageQueue.pause; MessageQueue.resume"),
         Row("emptying it", "Queue.purge; Queue.delete", "MessageQueue.purge; MessageQueue.delete"),
         Row("a topic", "Client.topic; Topic", "Client.topic; MessageTopic; MessageTopic.name"),
         Row("publishing", "Topic.publish*", "MessageTopic.publish*"),
@@ -61,8 +62,9 @@ SERVICE_ROWS: dict[str, list[Row]] = {
         Row("counter", "Client.counter; Counter*", "Client.counter; ClusterCounter*"),
         Row(
             "schedule",
-            "Client.schedule; Client.schedule(*); Client.unschedule; Schedule; Schedule.*",
-            "Client.schedule; Client.schedule(*); Client.unschedule; ClusterSchedule*",
+            "Client.schedule; Client.schedule(*); Client.get_schedule; Client.unschedule; "
+            "Schedule; Schedule.*",
+            "Client.schedule; Client.schedule(*); Client.getSchedule; Client.unschedule; ClusterSchedule*",
         ),
         Row("listing schedules", "Client.schedules; ScheduleStatus*", "Client.schedules; ScheduleStatus*"),
     ],
@@ -78,6 +80,11 @@ SERVICE_ROWS: dict[str, list[Row]] = {
             "Client.job; ClusterJob*",
         ),
         Row("listing jobs", "Client.jobs*; JobStatus*", "Client.jobs*; JobStatus*"),
+        Row(
+            "finding, retrying, deleting, updating and pausing jobs",
+            "Client.find_jobs*; JobSelection*; JobChanges*; JobDetails*",
+            "Client.findJobs*; JobSelection*; JobChanges*; JobDetails*",
+        ),
         Row("progress of a job", "report_progress*", "TaskContext.reportProgress*"),
     ],
     "The cache": [

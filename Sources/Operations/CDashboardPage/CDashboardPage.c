@@ -66,6 +66,12 @@ static const isthmus_page_file files[] = {
     {"panels/functions.js", (const unsigned char[]){
 #embed "../Dashboard/Page/panels/functions.js" suffix(, 0)
     }},
+    {"panels/job.js", (const unsigned char[]){
+#embed "../Dashboard/Page/panels/job.js" suffix(, 0)
+    }},
+    {"panels/jobs.js", (const unsigned char[]){
+#embed "../Dashboard/Page/panels/jobs.js" suffix(, 0)
+    }},
     {"panels/members.js", (const unsigned char[]){
 #embed "../Dashboard/Page/panels/members.js" suffix(, 0)
     }},
@@ -80,6 +86,9 @@ static const isthmus_page_file files[] = {
     }},
     {"panels/scaling.js", (const unsigned char[]){
 #embed "../Dashboard/Page/panels/scaling.js" suffix(, 0)
+    }},
+    {"panels/schedules.js", (const unsigned char[]){
+#embed "../Dashboard/Page/panels/schedules.js" suffix(, 0)
     }},
     {"panels/stores.js", (const unsigned char[]){
 #embed "../Dashboard/Page/panels/stores.js" suffix(, 0)

@@ -5,6 +5,8 @@ package struct ServiceRow: Encodable, Sendable {
     /// The fields whose names in JSON say their unit, as those of all views and commands do.
     private static let renamed = [
         "bytes": "size_bytes", "since": "since_us", "next": "next_us", "last": "last_us",
+        "enqueued": "enqueued_us", "due": "due_us", "ended": "ended_us", "expires": "expires_us",
+        "time": "time_us",
     ]
 
     private let value: NeutralValue
@@ -22,6 +24,8 @@ package struct ServiceRow: Encodable, Sendable {
     package func number(_ key: String) -> Int64? {
         if case .int(let number)? = value[key] { number } else { nil }
     }
+
+    package func flag(_ key: String) -> Bool { value[key] == .bool(true) }
 
     /// The row for a view, which lacks these fields and those without a value.
     package func omitting(_ keys: String...) -> ServiceRow {

@@ -41,6 +41,7 @@ package actor ClusterMonitor: Service {
     private(set) var history: MetricHistory
     private(set) var queues: [ServiceRow] = []
     private(set) var caches: [ServiceRow] = []
+    private var jobMetrics: [Metric] = []
     private var lostWorkers: [SessionID: (name: String, at: Microseconds)] = [:]
     var alerts: AlertEngine
 
@@ -125,8 +126,13 @@ package actor ClusterMonitor: Service {
             do throws(ControlError) {
                 queues = try await control.listing(of: "queues").map(ServiceRow.init)
                 caches = try await control.listing(of: "caches").map(ServiceRow.init)
+                let functions = try await control.listing(of: "jobs", verb: "list_functions").map(
+                    ServiceRow.init)
+                let memory = try await control.listing(of: "jobs", verb: "list_memory").map(ServiceRow.init)
+                let schedules = try await control.listing(of: "schedules").map(ServiceRow.init)
+                jobMetrics = functions.jobMetrics + memory.brokerMetrics + schedules.scheduleMetrics
             } catch {
-                if error != .busy { (queues, caches) = ([], []) }
+                if error != .busy { (queues, caches, jobMetrics) = ([], [], []) }
             }
             try await clock.sleep(period: .second)
         }
@@ -155,7 +161,7 @@ package actor ClusterMonitor: Service {
         let now = clock.now
         ledger.stream.tidy(connected: Set(sample.workers.map(\.session)), now: now)
         var own = sample.metrics(roster) + ledger.advance(now: MonotonicClock.now)
-        own += queues.queueMetrics + caches.cacheMetrics
+        own += queues.queueMetrics + caches.cacheMetrics + jobMetrics
         own += missingWorkers(sample, now: now)
         if sample.durability != .none { own += state.metrics(storedBytes: sample.stateBytes) }
         if !sample.isLeader {

@@ -8,7 +8,8 @@ internal import TaskModel
 internal import Wire
 
 extension Limits {
-    /// Workers and queues with series of their own. All metrics have to fit into one answer of `Status`.
+    /// Workers, and queues, schedules or functions of jobs, with series of their own. All metrics have to
+    /// fit into one answer of `Status`.
     static let watchedWorkersMax = 1_000
     static let watchedQueuesMax = 500
 }
@@ -116,6 +117,48 @@ extension [ServiceRow] {
             return messages + [
                 .gauge("isthmus_queue_bytes", queue.figure("bytes"), ["queue": queue.name]),
                 .gauge("isthmus_queue_consumers", queue.figure("consumers"), ["queue": queue.name]),
+                .flag("isthmus_queue_paused", queue.flag("paused"), ["queue": queue.name]),
+            ]
+        }
+    }
+
+    /// Functions with failed jobs come first, so that the limit hides none from the alert.
+    var jobMetrics: [Metric] {
+        let ordered = filter { $0.figure("failed") > 0 } + filter { $0.figure("failed") == 0 }
+        return ordered.prefix(Limits.watchedQueuesMax).flatMap { row -> [Metric] in
+            let jobs = ["scheduled", "waiting", "running", "succeeded", "failed", "cancelled"].map {
+                Metric.gauge("isthmus_jobs", row.figure($0), ["function": row.name, "state": $0])
+            }
+            return jobs + [.flag("isthmus_jobs_paused", row.flag("paused"), ["function": row.name])]
+        }
+    }
+
+    var brokerMetrics: [Metric] {
+        flatMap { row -> [Metric] in
+            [
+                .gauge("isthmus_broker_bytes", row.figure("bytes")),
+                .gauge("isthmus_broker_max_bytes", row.figure("max_bytes")),
+                .gauge(
+                    "isthmus_broker_used_ratio", row.figure("bytes") / Swift.max(1, row.figure("max_bytes"))),
+                .gauge("isthmus_broker_finished_job_bytes", row.figure("finished_bytes")),
+                Metric(
+                    "isthmus_jobs_dropped_total", ["state": "failed"],
+                    .counter(row.figure("dropped_failed"))),
+                Metric(
+                    "isthmus_jobs_dropped_total", ["state": "other"], .counter(row.figure("dropped_other"))),
+            ]
+        }
+    }
+
+    var scheduleMetrics: [Metric] {
+        prefix(Limits.watchedQueuesMax).flatMap { row -> [Metric] in
+            let labels = ["schedule": row.name]
+            return [
+                .gauge("isthmus_schedule_running", row.figure("running"), labels),
+                .flag("isthmus_schedule_paused", row.flag("paused"), labels),
+                Metric("isthmus_schedule_runs_total", labels, .counter(row.figure("runs"))),
+                Metric("isthmus_schedule_failures_total", labels, .counter(row.figure("failures"))),
+                Metric("isthmus_schedule_skipped_total", labels, .counter(row.figure("skipped"))),
             ]
         }
     }

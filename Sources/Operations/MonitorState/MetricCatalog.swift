@@ -152,5 +152,18 @@ package enum MetricCatalog {
         entry(.gauge, "queue_messages", "Messages of a queue in each state.", by: "queue", "state"),
         entry(.gauge, "queue_bytes", "Size of the messages of a queue.", by: "queue"),
         entry(.gauge, "queue_consumers", "Consumers of a queue.", by: "queue"),
+        entry(.gauge, "queue_paused", "1 while a queue is paused.", by: "queue"),
+        entry(.gauge, "jobs", "Jobs of a function in each state.", by: "function", "state"),
+        entry(.gauge, "jobs_paused", "1 while the jobs of a function are paused.", by: "function"),
+        entry(.counter, "jobs_dropped_total", "Finished jobs dropped for lack of room.", by: "state"),
+        entry(.gauge, "schedule_running", "Unfinished runs of a schedule.", by: "schedule"),
+        entry(.gauge, "schedule_paused", "1 while a schedule is paused.", by: "schedule"),
+        entry(.counter, "schedule_runs_total", "Runs that a schedule has started.", by: "schedule"),
+        entry(.counter, "schedule_failures_total", "Runs of a schedule that have failed.", by: "schedule"),
+        entry(.counter, "schedule_skipped_total", "Ticks of a schedule without a run.", by: "schedule"),
+        entry(.gauge, "broker_bytes", "What jobs, queues and the other services keep."),
+        entry(.gauge, "broker_max_bytes", "The limit of that, --broker-memory."),
+        entry(.gauge, "broker_used_ratio", "Share in use of --broker-memory."),
+        entry(.gauge, "broker_finished_job_bytes", "What finished jobs take of --broker-memory."),
     ]
 }

@@ -34,17 +34,20 @@ struct Verbs: AsyncParsableCommand {
         version: "isthmus \(ProductVersion.text)",
         groupedSubcommands: [
             CommandGroup(
-                name: "Running a cluster:", subcommands: [Up.self, Scheduler.self, Worker.self, Keys.self]),
+                name: "Running a cluster:",
+                subcommands: [Up.self, Scheduler.self, Worker.self, Keys.self, Backup.self]),
             CommandGroup(
                 name: "Looking at it:",
                 subcommands: [
                     Status.self, Top.self, Alerts.self, Timeline.self, Nodes.self, Backends.self, Tasks.self,
                     Members.self, Explain.self, Stack.self, Output.self,
-                    Results.self, Actors.self, Queues.self, Locks.self, Schedules.self, Caches.self,
+                    Jobs.self, Results.self, Actors.self, Queues.self, Locks.self, Schedules.self,
+                    Caches.self,
                     Scaling.self, Doctor.self,
                 ]),
             CommandGroup(
-                name: "Acting on it:", subcommands: [Run.self, Cancel.self, Drain.self, RestartExecutors.self]
+                name: "Acting on it:",
+                subcommands: [Run.self, Cancel.self, Drain.self, RestartExecutors.self]
             ),
             CommandGroup(name: "Other:", subcommands: [Bindings.self, Simulate.self, Version.self]),
         ])

@@ -12,14 +12,17 @@ extension Call {
         "debugging": ["stack"],
         "events": ["list", "get", "wait", "add", "set"],
         "executors": ["restart"],
-        "jobs": ["list", "status", "cancel"],
+        "jobs": [
+            "list", "list_page", "list_functions", "list_memory", "status", "show", "cancel", "cancel_many",
+            "retry", "delete", "pause", "resume",
+        ],
         "locks": ["list", "acquire", "release"],
         "nodes": ["list"],
         "queues": [
             "list", "list_backlogs", "peek", "put", "consume", "ack", "nack", "configure", "purge", "refill",
-            "delete", "unserve",
+            "delete", "unserve", "pause", "resume",
         ],
-        "schedules": ["list", "remove"],
+        "schedules": ["list", "remove", "pause", "resume", "run"],
         "streams": ["list"],
         "topics": ["list", "publish", "subscribe"],
     ]

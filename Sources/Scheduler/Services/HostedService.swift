@@ -18,6 +18,8 @@ package protocol HostedService: AnyObject {
     var name: String { get }
     /// How much memory its lasting state takes.
     var bytes: Int { get }
+    /// The part of that which it gives up in `decide` if the services keep too much.
+    var spareBytes: Int { get }
     /// The jobs that it has not closed.
     var jobs: [Job] { get }
     /// When `decide` has something to do without further input.
@@ -48,6 +50,7 @@ package protocol HostedService: AnyObject {
 }
 
 extension HostedService {
+    package var spareBytes: Int { 0 }
     package var jobs: [Job] { [] }
     package var wakeUp: Microseconds { .max }
     package func stands(_ reply: NeutralValue, to verb: String) -> Bool { true }

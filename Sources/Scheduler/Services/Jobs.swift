@@ -17,6 +17,7 @@ package enum TaskEnd: Hashable, Sendable {
 package final class Job {
     /// The arguments of a call that describe a job.
     package static let argumentNames = ["kind", "digest", "options", "function", "code"]
+    package static let titleOfEnqueued = "jobs"
     /// Added to the stored kind of a job with code, so that a release that would drop the code refuses it.
     private static let hasCode: Int64 = 0x80
 
@@ -179,6 +180,18 @@ extension Job {
         var reader = ChangeReader(change)
         let copy = try Job(reading: &reader)
         copy.nextSequence = nextSequence
+        return copy
+    }
+
+    /// The same function and code with the options of another job.
+    package func copy(options: [UInt8]) -> Job {
+        var change = Change("", "")
+        append(to: &change)
+        change.values[1] = EncodedValue(.raw, options)
+        // Definitions with one session could open equal ones.
+        change.numbers[0] = options.reduce(session.number) { $0 &* 31 &+ Int64($1) }
+        var reader = ChangeReader(change)
+        guard let copy = try? Job(reading: &reader) else { preconditionFailure("a job cannot read itself") }
         return copy
     }
 

@@ -39,7 +39,7 @@ package final class ServiceHost {
     lazy var followers = services.compactMap { $0 as? any TaskFollower }
     /// Why the scheduler would refuse every task of a job; nil if it would not.
     let problem: (Job) -> String?
-    private let bytesMax: Int
+    package let bytesMax: Int
     /// Nil if nothing is stored.
     private let write: ((ServiceEntry) -> Void)?
 
@@ -185,7 +185,10 @@ package final class ServiceHost {
     /// What all services keep.
     package var bytes: Int { services.reduce(0) { $0 + $1.bytes } }
 
-    package func hasRoom(for count: Int) -> Bool { bytes + count <= bytesMax }
+    package func hasRoom(for count: Int) -> Bool {
+        let excess = bytes + count - bytesMax
+        return excess <= 0 || excess <= services.reduce(0) { $0 + $1.spareBytes }
+    }
 
     /// Refuses what would not fit even if the services kept nothing else.
     package func checkSize(_ count: Int) throws(ServiceFailure) {

@@ -39,7 +39,7 @@ final class CapturedStream: Sendable {
     }
 
     /// Returns what was written since the last call. If it is too long, only the end is returned.
-    func cut() -> TaskOutcome.Part? {
+    func cut(afterFailure: Bool) -> TaskOutcome.Part? {
         let start = cutAt.load(ordering: .relaxed)
         guard let end = try? file.appendedSize(), end != start else { return nil }
         guard end > start else {
@@ -48,7 +48,7 @@ final class CapturedStream: Sendable {
             heldFrom.store(end, ordering: .relaxed)
             return nil
         }
-        let kept = max(start, end - keptMax.load(ordering: .relaxed))
+        let kept = max(start, end - keptBytes(afterFailure: afterFailure))
         var bytes = [UInt8](repeating: 0, count: end - kept)
         guard case .bytes(let count) = try? file.read(into: &bytes, position: kept) else { return nil }
         bytes.removeSubrange(count...)
@@ -58,11 +58,15 @@ final class CapturedStream: Sendable {
         return TaskOutcome.Part(kind, .raw, bytes)
     }
 
+    private func keptBytes(afterFailure: Bool) -> Int {
+        max(keptMax.load(ordering: .relaxed), afterFailure ? Limits.failureOutputBytesMax : 0)
+    }
+
     /// Releases memory while a task writes more than will be kept. The watcher calls it. It only releases
     /// bytes that `cut` will not read.
     func trim() {
         guard let size = try? file.size() else { return }
-        let kept = size - keptMax.load(ordering: .relaxed)
+        let kept = size - keptBytes(afterFailure: true)
         if kept - heldFrom.load(ordering: .relaxed) > ExecutorLimits.outputHeldMax { giveBack(upTo: kept) }
     }
 

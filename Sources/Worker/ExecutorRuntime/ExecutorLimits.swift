@@ -21,7 +21,7 @@ enum ExecutorLimits {
     /// How often the output of a running task is trimmed to the part that is kept.
     static let outputTrimInterval = Interval.milliseconds(100)
     /// How much output of a running task may exceed the part that is kept before it is trimmed.
-    static let outputHeldMax = 1 << 20
+    static let outputHeldMax = 512 << 10
     /// How many reads the watcher does before it gives the runner a turn.
     static let readsPerTurnMax = 16
     /// The heap is trimmed after this many bytes of attachments. Once values of up to 32 MiB have been

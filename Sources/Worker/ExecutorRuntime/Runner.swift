@@ -157,7 +157,7 @@ extension ExecutorChannel {
     /// Finishes the attempt without blocking. Returns true if `flush` is due, which may block.
     package func append(_ outcome: TaskOutcome) -> Bool {
         let now = MonotonicClock.now
-        let output = capturedOutput()
+        let output = capturedOutput(outcome.status)
         activity.become(.nothing)
         var (head, inBatch) = endRunning(outcome.status, outcome.reason, now)
         if outcome.status == .value, let value = outcome.parts.first, value.kind == .value {
@@ -176,7 +176,7 @@ extension ExecutorChannel {
     /// Finishes the attempt with a small value whose bytes are borrowed. Returns true if `flush` is due.
     package func appendValue(_ codec: Codec, _ bytes: RawSpan) -> Bool {
         let now = MonotonicClock.now
-        let captured = capturedOutput()
+        let captured = capturedOutput(.value)
         if !captured.isEmpty {
             let copy = bytes.copied(0..<bytes.byteCount)
             return append(TaskOutcome(.value, parts: [TaskOutcome.Part(.value, codec, copy)] + captured))
@@ -217,7 +217,8 @@ extension ExecutorChannel {
             return
         }
         let now = MonotonicClock.now
-        let captured = guest == nil ? capturedOutput() : cutting.withLock { _ in capturedOutput() }
+        let captured =
+            guest == nil ? capturedOutput(status) : cutting.withLock { _ in capturedOutput(status) }
         var (head, inBatch) =
             guest.map { (endGuest($0, status, reason, now), false) } ?? endRunning(status, reason, now)
         if status == .value, let value = unsafe parts.first, unsafe value.kind == .value,
@@ -277,7 +278,7 @@ extension ExecutorChannel {
         }
     }
 
-    private func capturedOutput() -> [TaskOutcome.Part] {
+    private func capturedOutput(_ status: OutcomeStatus) -> [TaskOutcome.Part] {
         // A forked child shares the files, so it must not remove anything from them.
         exitIfDetached()
         activity.endOutput()
@@ -285,7 +286,7 @@ extension ExecutorChannel {
         flushStandardStreams()
         return captured.compactMap { stream in
             defer { stream.noteStart(in: activity) }
-            return stream.cut()
+            return stream.cut(afterFailure: status != .value)
         }
     }
 

@@ -125,7 +125,7 @@ extension WorkerLoop {
         var parts: [(kind: OutcomePart, bytes: [UInt8])] = []
         if let process, reason != .unservable {
             selfWatch.output.finish(attempt, of: process, at: process.index.int, over: link)
-            let tail = process.outputTail(bytesMax: Limits.outputBytesPerTaskMax / 2)
+            let tail = process.outputTail(bytesMax: Limits.failureOutputBytesMax)
             if !tail.standardOutput.isEmpty { parts.append((.standardOutput, tail.standardOutput)) }
             if !tail.standardError.isEmpty { parts.append((.standardError, tail.standardError)) }
             if let stack = selfWatch.stacks.stackAtStop(of: attempt) ?? process.stackAtCrash {

@@ -92,8 +92,8 @@ def test_values_and_errors_are_those_of_a_future(client):
         client.enqueue(time.sleep, 100, timeout=0.1).result(SECONDS)
     with pytest.raises(isthmus.TaskLost):
         client.enqueue(os._exit, 1, idempotent=False).result(SECONDS)
-    with pytest.raises(isthmus.ServiceError, match=r"has succeeded.*more than 1 MiB"):
-        client.enqueue(bytes, 1_100_000).result(SECONDS)
+    with pytest.raises(isthmus.ServiceError, match=r"has succeeded.*more than 64 MiB"):
+        client.enqueue(bytes, 65 << 20).result(SECONDS)
 
 
 def test_coroutines_share_a_slot_and_report_each_for_itself(client):
@@ -236,3 +236,13 @@ def test_the_jobs_of_each_version_are_read(cluster, version):
         assert jobs[state].status().state == state
     assert (jobs["cancelled"].status().done, jobs["cancelled"].status().message) == (1, "half")
     assert client.enqueue(abs, 1, key="scheduled").id == jobs["scheduled"].id
+    if version == "1":
+        with pytest.raises(isthmus.ServiceError, match="cannot be retried"):
+            jobs["failed"].retry()
+        return
+    assert (jobs["failed"].arguments()[0], jobs["failed"].retry()) == ((), True)
+    assert [client.queue("paused").resume(), client.get_schedule("paused").resume()] == [True, True]
+    assert client.find_jobs(function="sh").resume()
+    eventually(lambda: jobs["retried"].status().ended, "the retried job runs")
+    details = jobs["retried"].details()
+    assert [attempt for attempt, _, _ in details.errors] == [1, 2, 3, 4]

@@ -3,10 +3,12 @@
 import re
 
 import cluster_tasks as tasks
+import job_tasks
 import pytest
 from benchmarks.browser import chromium
 from kit.cluster import eventually
 from kit.dashboard import Dashboard, print_and_fail, print_and_wait, token_file
+from kit.monitor import metric
 from kit.needs import require
 from kit.web_proxies import jupyter, nginx
 from playwright.sync_api import expect
@@ -110,6 +112,38 @@ def test_an_operator_follows_a_task_from_the_stream_and_steps_in(cluster, page, 
     button(page, "Drain worker").click()
     expect(page.locator(".panel")).to_contain_text("No workers")
     assert worker.wait(60) == 0
+
+
+def test_an_operator_finds_a_failed_job_and_runs_it_again(cluster, page, tmp_path):
+    dashboard = Dashboard.start(cluster)
+    cluster.worker()
+    client = cluster.client()
+    job = client.enqueue(job_tasks.invoice, tmp_path, MARKUP)
+    client.enqueue(abs, 1, delay=3600)
+    schedule = client.schedule(MARKUP, 3600, abs, 1)
+    eventually(lambda: job.status().ended, "it fails")
+    page.goto(f"{dashboard.url}#jobs")
+    expect(page.locator(".badge", has_text="scheduled")).to_have_count(1)
+    page.get_by_role("link", name="job_tasks:invoice").click()
+    expect(page.locator(".story")).to_contain_text(f"order {MARKUP} has no database")
+    expect(page.locator("pre")).to_contain_text(["in invoice", "attempt 1"])
+    assert str(tmp_path) not in page.content()
+    assert page.locator("body script, main img").count() == 0
+
+    (tmp_path / "database").touch()
+    visit(page, "jobs")
+    for name in ["Retry failed", "Retry them"]:
+        button(page, name).click()
+    expect(page.locator(".badge", has_text="succeeded")).to_have_count(1)
+    assert job.result(60) == 2
+
+    expect(visit(page, "schedules")).to_contain_text(MARKUP)
+    for name in ["Pause", "Pause it", "Run now", "Run it"]:
+        button(page, name).click()
+    eventually(lambda: schedule.status().runs == 1 and schedule.status().paused, "it has run")
+    eventually(
+        lambda: metric(cluster, "isthmus_jobs", function="builtins:abs", state="scheduled") == 1, "counted"
+    )
 
 
 def test_updates_leave_the_keyboard_and_the_selection_alone(cluster, page):

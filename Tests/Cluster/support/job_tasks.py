@@ -37,3 +37,19 @@ def objective(log, trial):
     tasks.append(log, "trial")
     while True:
         trial.suggest_float("x", 0, 1)
+
+
+def invoice(folder, order):
+    attempt = isthmus.get_task().attempt
+    print("attempt", attempt)
+    if not (folder / "database").exists():
+        raise ConnectionError(f"order {order} has no database")
+    tasks.append(folder / "sent", str(order))
+    return attempt
+
+
+def fail_at_gate(folder):
+    attempt = isthmus.get_task().attempt
+    tasks.append(folder / "log", str(attempt))
+    tasks.wait_for_file(folder / str(attempt))
+    raise ValueError(f"attempt {attempt}")

@@ -35,6 +35,13 @@ def fill(client):
     calls = handle.calls_of(client, "jobs")
     steps.run(enqueued.request(calls, "progress", stopped.status().task, done=1, message="half"))
     stopped.cancel()
+    retried = enqueue(isthmus.command("sh"), "-c", "echo tried; exit 3", key="retried", retries=1)
+    eventually(lambda: retried.status().ended, "it fails")
+    client.find_jobs(function="sh").pause()
+    retried.update(isthmus.command("sh", "-e"))
+    retried.retry()
+    client.queue("paused").pause()
+    client.schedule("paused", AGES, echo).pause()
     pending = enqueue(echo, "2", key="pending", affinity={"for": "pending"})
     eventually(lambda: stopped.status().ended and pending.status().task, "all is stored")
 

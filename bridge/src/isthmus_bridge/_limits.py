@@ -59,6 +59,9 @@ The time for decoding grows with the square of the digits.
 OUTPUT_BYTES_PER_TASK_MAX = 64 << 10
 """Output kept for one task, per stream. The end is kept, because it says how the task ended."""
 
+FAILURE_OUTPUT_BYTES_MAX = 1 << 20
+"""The same for a task without a value, in whose output somebody will look for the cause."""
+
 LOG_BYTES_PER_TASK_MAX = 64 << 10
 """Log output kept for one task. The newest records are kept, because they say how the task ended."""
 

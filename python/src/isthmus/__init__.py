@@ -86,13 +86,13 @@ if TYPE_CHECKING:
     from ._services.counters import Counter, Event
     from ._services.enqueued import (
         Job,
-        JobChanges,
         JobDetails,
         JobStatus,
         report_progress,
         report_progress_async,
     )
     from ._services.enqueuing import Rate
+    from ._services.job_calls import JobChanges
     from ._services.job_selection import JobSelection
     from ._services.locks import Held, Lock
     from ._services.message import Message
@@ -226,7 +226,7 @@ _OF_SERVICES = {
     "Event": "counters",
     "Held": "locks",
     "Job": "enqueued",
-    "JobChanges": "enqueued",
+    "JobChanges": "job_calls",
     "JobDetails": "enqueued",
     "JobSelection": "job_selection",
     "JobStatus": "enqueued",

@@ -475,6 +475,7 @@ class Client(View, Executor):  # type: ignore[misc]
     cache = _services.cache
     schedule = _services.schedule
     schedules = _services.schedules
+    get_schedule = _services.get_schedule
     unschedule = _services.unschedule
     nodes = _services.nodes
     nodes_async = _services.nodes_async
@@ -492,6 +493,7 @@ class Client(View, Executor):  # type: ignore[misc]
     job = _services.job
     jobs = _services.jobs
     jobs_async = _services.jobs_async
+    find_jobs = _services.find_jobs
 
 
 AnyClient = Client | TaskView

@@ -21,16 +21,16 @@ package struct OutputPiece: Hashable, Sendable {
         count > 0 ? Array("[\(count) bytes before this were not kept]\n".utf8) : []
     }
 
-    /// A part of an outcome. It is longer than the limit only if it begins with a `note`.
+    /// A part of an outcome. If it is longer than the usual limit, it may begin with a `note`.
     package init(_ attempt: AttemptID, _ kind: OutcomePart, part: [UInt8]) {
         self.init(attempt, kind, offset: 0, bytes: part)
         isLast = true
         let extra = part.dropLast(Limits.outputBytesPerTaskMax)
-        let digits = extra.dropFirst().prefix { $0 != UInt8(ascii: " ") }
-        guard let count = Int(String(decoding: digits, as: UTF8.self)), count < Self.offsetMax,
-            extra.elementsEqual(Self.note(missing: count))
+        let digits = extra.dropFirst().prefix(20).prefix { $0 != UInt8(ascii: " ") }
+        guard let count = Int(String(decoding: digits, as: UTF8.self)), (1..<Self.offsetMax).contains(count),
+            extra.starts(with: Self.note(missing: count))
         else { return }
-        (offset, bytes) = (count, Array(part.dropFirst(extra.count)))
+        (offset, bytes) = (count, Array(part.dropFirst(Self.note(missing: count).count)))
     }
 
     /// Keeps sums from overflowing.
@@ -60,4 +60,10 @@ package struct OutputPiece: Hashable, Sendable {
             AttemptID(task: task, number: UInt32(clamping: number)), kind, offset: Int(offset), bytes: bytes)
         isLast = fields["last"]?.flag == true
     }
+}
+
+extension Limits {
+    /// The end of each stream that is kept of an attempt without a value: over ten thousand lines, in which
+    /// somebody will look for the cause.
+    package static let failureOutputBytesMax = 1 << 20
 }

@@ -1,9 +1,13 @@
 // Single calls that belong to the cluster, and that any client finds by their ids. A job is only a row here
 // until its time has come and its rate allows it. Then it gets a task, whose outcome is kept for a while.
 //
-//     Jobs.swift         the verbs, and what the scheduler reports
-//     JobState.swift     what lasts
-//     JobStarter.swift   when a job gets its task
+//     Jobs.swift          the verbs that make and follow one job
+//     JobListings.swift   the verbs that show jobs
+//     JobChanges.swift    the verbs that retry, cancel, delete, update and pause them
+//     JobState.swift      what lasts
+//     JobStarter.swift    when a job gets its task
+//     JobTasks.swift      what the scheduler reports about that
+//     JobRoom.swift       which finished jobs give way to new work
 
 import Services
 import TaskModel
@@ -11,17 +15,22 @@ import Wire
 
 final class Jobs: TaskFollower {
     let name = "jobs"
-    private let state = JobState()
+    let state = JobState()
+    let room: JobRoom
     private let starter: JobStarter
     /// The calls that wait for the result of each job, or for the answer to `cancel`.
     private var waiting: [String: [Call]] = [:]
 
-    init() { starter = JobStarter(state) }
+    init() {
+        room = JobRoom(state)
+        starter = JobStarter(state)
+    }
 
     var bytes: Int { state.bytes }
-    var wakeUp: Microseconds { starter.wakeUp }
+    var spareBytes: Int { room.spareBytes }
+    var wakeUp: Microseconds { min(starter.wakeUp, room.wakeUp) }
     var jobs: [Job] {
-        state.definitions.values.compactMap(\.session).sorted { $0.session.rawValue < $1.session.rawValue }
+        state.definitions.values.flatMap(\.sessions).sorted { $0.session.rawValue < $1.session.rawValue }
     }
 
     func apply(_ change: Change) throws(WireError) { try state.apply(change) }
@@ -37,19 +46,32 @@ final class Jobs: TaskFollower {
         case "define": try define(call, host)
         case "enqueue": try enqueue(call, host)
         case "progress": try noteProgress(call, host)
-        case "list": try list(call, host)
-        case "cancel":
-            let stops = try call.arguments("running").flag("running") ?? true
+        case "list", "list_page": try list(call, isPage: call.verb == "list_page", host)
+        case "list_functions": try listFunctions(call, host)
+        case "list_memory": try listMemory(call, host)
+        case "retry", "delete", "update", "cancel_many": try change(call, host)
+        case "pause", "resume": try pause(call, host)
+        case "cancel", "status", "result", "show", "read", "arguments":
             guard let job = state.jobs[call.name] else { return host.answer(call, .null) }
-            cancel(job, call, evenIfBegun: stops, host)
-        case "status", "result":
-            _ = try call.arguments()
-            guard let job = state.jobs[call.name] else { return host.answer(call, .null) }
-            if call.verb == "status" { return host.answer(call, job.describe(at: host.now)) }
-            waiting[job.id, default: []].append(call)
-            if job.end != nil { answerWaiting(for: job, host) }
+            try take(call, about: job, host)
         default: throw call.unknownVerb
         }
+    }
+
+    private func take(_ call: Call, about job: EnqueuedJob, _ host: ServiceHost) throws(ServiceFailure) {
+        if call.verb == "show" { return try show(job, call, host) }
+        if call.verb == "read" { return try read(job, call, host) }
+        let stops =
+            try call.arguments(among: call.verb == "cancel" ? ["running"] : []).flag("running") ?? true
+        if call.verb == "status" { return host.answer(call, describe(job, host)) }
+        if call.verb == "arguments" {
+            return host.answer(call, describe(job, host), values: job.arguments.map { [$0] } ?? [])
+        }
+        // The answer to `cancel` is true if the job has not begun and never will, which only the end of its
+        // task can show.
+        waiting[job.id, default: []].append(call)
+        if call.verb == "cancel" { cancel(job, evenIfBegun: stops, host) }
+        if call.verb == "cancel" || job.end != nil { answerWaiting(for: job, host) }
     }
 
     func changed(_ call: Call, _ host: ServiceHost) {
@@ -62,7 +84,7 @@ final class Jobs: TaskFollower {
         if state.definitions[call.name] == nil {
             // `Job` would leave out code for which there is no room.
             try checkRoom(for: call.valueBytes + (try arguments.bytes("options")?.count ?? 0), host)
-            let template = try Job(call, arguments, title: "jobs", host)
+            let template = try Job(call, arguments, title: Job.titleOfEnqueued, host)
             host.record(Change(defining: call.name, as: template), of: self)
         }
         host.answer(call, .null)
@@ -77,7 +99,7 @@ final class Jobs: TaskFollower {
             throw ServiceFailure(
                 .invalid, "a job has a delay or a time, not both, and at most 100 years ahead")
         }
-        let keptFor = try arguments.number("keep_us", in: 0...longest) ?? Limits.jobKeptDefault
+        let keptFor = try arguments.number("keep_us", in: 0...longest)
         let (key, rate) = (try Self.name("key", arguments), try Self.name("rate", arguments))
         let count = try arguments.number("rate_count", in: 1...Limits.rateCountMax) ?? 0
         let period = try arguments.number("rate_period_us", in: 1...longest) ?? 0
@@ -93,10 +115,12 @@ final class Jobs: TaskFollower {
         guard let definition = state.definitions[definitionName] else { return host.answer(call, .null) }
         try checkRoom(for: call.valueBytes, host)
         let due = max(time ?? 0, host.now + (delay ?? 0))
-        let change = Change(
-            "job", call.name,
-            [JobState.version, state.lastNumber + 1, host.now, due, keptFor, count, period],
-            texts: [key, definition.template.function, definitionName, rate], values: call.values)
+        let numbers: [Int64] = [
+            JobState.version, state.lastNumber + 1, host.now, due, keptFor ?? Limits.jobKeptDefault, count,
+            period, keptFor ?? Limits.failedJobKeptDefault, call.id.session.number,
+        ]
+        let texts = [key, definition.template.function, definitionName, rate, definition.path]
+        let change = Change("job", call.name, numbers, texts: texts, values: call.values)
         host.finish(call, .string(call.name), recording: change)
         state.jobs[call.name]?.hasDelay = delay != nil
     }
@@ -106,7 +130,7 @@ final class Jobs: TaskFollower {
             throw ServiceFailure(
                 .limit,
                 "the services have no room for another job; \(state.jobs.count) jobs take \(bytes) of their "
-                    + "\(host.bytes) bytes. Give jobs a shorter `keep`, or raise --broker-memory")
+                    + "\(host.bytes) bytes. Cancel or delete some (`isthmus jobs`), or raise --broker-memory")
         }
     }
 
@@ -117,20 +141,15 @@ final class Jobs: TaskFollower {
         throw ServiceFailure(.invalid, "the \(key) of a job has 1 to \(Limits.serviceNameBytesMax) bytes")
     }
 
-    /// The answer is true if the job has not begun and never will, which only the end of its task can show.
-    /// The job ends with that task, so that its key is not free while its function runs.
-    private func cancel(_ job: EnqueuedJob, _ call: Call, evenIfBegun: Bool, _ host: ServiceHost) {
-        waiting[job.id, default: []].append(call)
-        if job.hasBegun, !evenIfBegun { return answerWaiting(for: job, host) }
-        if job.end == nil, job.task == nil { return end(job, as: .cancelled, "", host) }
-        if job.end == nil, !job.isCancelled {
-            if evenIfBegun { host.record(Change("cancel", job.id), of: self) }
-            cancelTask(of: job, host)
-        }
-        answerWaiting(for: job, host)
+    /// The job ends with its task, so that its key is not free while its function runs.
+    func cancel(_ job: EnqueuedJob, evenIfBegun: Bool, _ host: ServiceHost) {
+        guard job.end == nil, !job.isCancelled, evenIfBegun || !job.hasBegun else { return }
+        if job.task == nil { return end(job, as: .cancelled, "", host) }
+        if evenIfBegun { host.record(Change("cancel", job.id), of: self) }
+        cancelTask(of: job, host)
     }
 
-    private func cancelTask(of job: EnqueuedJob, _ host: ServiceHost) {
+    func cancelTask(of job: EnqueuedJob, _ host: ServiceHost) {
         if let task = job.task { host.cancel(task: task, job.hasBegun ? .evenIfRunning : .unlessBegun) }
     }
 
@@ -152,111 +171,19 @@ final class Jobs: TaskFollower {
         host.answer(call, .bool(true))
     }
 
-    private func list(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        let arguments = try call.arguments("state", "limit")
-        let wanted = try arguments.choice("state", of: EnqueuedJob.State.self)
-        let limit = Int(try arguments.number("limit", in: 1...Limits.listedJobsMax) ?? Limits.listedJobsMax)
-        var (latest, least) = ([EnqueuedJob](), Int64.min)
-        func trim() { latest = Array(latest.sorted { $0.number > $1.number }.prefix(limit)) }
-        for job in state.jobs.values where job.number > least {
-            guard wanted == nil || job.state(at: host.now) == wanted else { continue }
-            latest.append(job)
-            guard latest.count == 2 * limit else { continue }
-            trim()
-            least = latest[limit - 1].number
-        }
-        trim()
-        host.answer(call, .array(latest.map { $0.describe(at: host.now) }))
+    func isAskedToCancel(_ job: EnqueuedJob) -> Bool {
+        waiting[job.id]?.contains { $0.verb == "cancel" && $0.isOpen } ?? false
     }
 
-    private func answerWaiting(for job: EnqueuedJob, _ host: ServiceHost) {
+    func answerWaiting(for job: EnqueuedJob, with unkept: [EncodedValue]? = nil, _ host: ServiceHost) {
         for call in waiting.removeValue(forKey: job.id) ?? [] where call.isOpen {
             if call.verb == "cancel", job.end != nil || job.hasBegun {
                 host.finish(call, .bool(job.end?.state == .cancelled && !job.hasBegun), recording: nil)
             } else if job.end != nil {
-                host.answer(call, job.describe(at: host.now), values: job.values)
+                answer(call, with: unkept ?? job.outcome, of: job, host)
             } else {
                 waiting[job.id, default: []].append(call)
             }
         }
-    }
-
-    // MARK: Tasks
-
-    func leads(_ host: ServiceHost) {
-        for session in jobs {
-            for (sequence, _) in session.orderedRuns {
-                let task = TaskID(session: session.session, sequence: sequence)
-                guard let job = state.tasks[task] else { continue }
-                host.run(session, sequence: sequence, arguments: job.values[0], isRepeated: true)
-                if job.isCancelled { cancelTask(of: job, host) }
-            }
-        }
-    }
-
-    func follows(_ task: TaskID) -> Bool { state.tasks[task] != nil }
-
-    func attemptStarted(_ attempt: AttemptID, _ host: ServiceHost) {
-        if let job = state.tasks[attempt.task] { noteStart(of: job, attempt: Int64(attempt.number), host) }
-    }
-
-    private func noteStart(of job: EnqueuedJob, attempt: Int64, _ host: ServiceHost) {
-        guard attempt > job.attempt else { return }
-        if let correction = job.rate?.correction(at: host.now) { host.record(correction, of: self) }
-        host.record(Change("start", job.id, [attempt, host.now]), of: self)
-        if job.isCancelled { cancelTask(of: job, host) }
-        answerWaiting(for: job, host)
-        guard let definition = job.definition, definition.trouble != nil else { return }
-        definition.trouble = nil
-        state.review(definition)
-    }
-
-    func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost) {
-        guard let job = state.tasks[task] else { return }
-        if job.isCancelled || outcome.status == .cancelled { return end(job, as: .cancelled, "", host) }
-        noteStart(of: job, attempt: Int64(outcome.attempt), host)
-        let how: EnqueuedJob.State = outcome.status == .value ? .succeeded : .failed
-        // A small result must not be lost because further jobs have taken all room.
-        let growth = outcome.record.reduce(-job.values[0].bytes.count) { $0 + $1.bytes.count }
-        if growth <= Limits.serviceRowBytes || host.hasRoom(for: growth) {
-            return end(job, as: how, outcome.problem, keeping: outcome.record, host)
-        }
-        let why = "there was no room for its value; give jobs a shorter `keep`, or raise --broker-memory"
-        end(job, as: how, how == .failed ? outcome.problem : why, host)
-    }
-
-    /// A task with an outcome has passed `keep`, and is no longer known here.
-    func taskEnded(_ task: TaskID, _ how: TaskEnd, _ host: ServiceHost) {
-        guard let job = state.tasks[task], let definition = job.definition else { return }
-        let isAsked = waiting[job.id]?.contains { $0.verb == "cancel" && $0.isOpen } ?? false
-        if job.isCancelled { return end(job, as: .cancelled, "", host) }
-        switch how {
-        case .succeeded: end(job, as: .succeeded, "its value was not reported", host)
-        case .failed(let why): end(job, as: .failed, why, host)
-        case .notRun where isAsked: end(job, as: .cancelled, "", host)
-        case .notRun(let why):
-            host.record(Change("return", job.id), of: self)
-            host.warn("jobs wait", "jobs of \(job.function) wait: \(why)")
-            (definition.trouble, definition.pausedUntil) = (Self.cut(why), host.now + Limits.servingPause)
-        }
-    }
-
-    private func end(
-        _ job: EnqueuedJob, as how: EnqueuedJob.State, _ error: String, keeping outcome: [EncodedValue] = [],
-        _ host: ServiceHost
-    ) {
-        let texts = [how.rawValue, Self.cut(error)]
-        host.record(Change("end", job.id, [host.now], texts: texts, values: outcome), of: self)
-        if how == .failed {
-            host.warn(
-                "job",
-                "the job \(job.id) (\(job.function)) has failed: \(job.error) "
-                    + "(further failures in the next minute are not logged; a client's jobs() lists them)")
-        }
-        answerWaiting(for: job, host)
-    }
-
-    private static func cut(_ text: String) -> String {
-        String(String.UnicodeScalarView(text.unicodeScalars.prefix(Limits.reasonCharactersMax)))
     }
 }

@@ -23,6 +23,7 @@ final class WaitingLine {
     private var members: [Waiting] = []
 
     var first: Waiting? { members.first }
+    var count: Int { members.count }
 
     /// It leaves the line in which it was.
     func put(_ member: Waiting, at time: Microseconds) {

@@ -164,7 +164,9 @@ final class Dispatcher {
     }
 
     private func feedConsumers(of name: String, for service: Queues, _ host: ServiceHost) {
-        guard let queue = state.queues[name], let all = consumers[name], !all.withCredit.isEmpty else {
+        guard let queue = state.queues[name], !queue.isPaused, let all = consumers[name],
+            !all.withCredit.isEmpty
+        else {
             return
         }
         let share = max(1, queue.ready.count / all.withCredit.count)
@@ -216,7 +218,7 @@ final class Dispatcher {
 
     private func feedJob(of name: String, for service: Queues, _ host: ServiceHost) {
         guard let queue = state.queues[name], let job = queue.job else { return progress[name] = nil }
-        guard pauses[name] == nil else { return }
+        guard pauses[name] == nil, !queue.isPaused else { return }
         let ahead = progress[name]?.ended(before: host.now) ?? 0
         let places = max(host.slots, 1) * job.concurrency
         let usual = min(Limits.servedPerSlot * places + ahead, Int(Limits.servedMax))

@@ -7,6 +7,7 @@ extension QueueState {
         if lastID > 0 { write(Change("last", "", [lastID])) }
         for (name, queue) in queues.sorted(by: { $0.key < $1.key }) {
             if queue.settings != Queue.Settings() { write(queue.settings.change(of: name)) }
+            if queue.isPaused { write(Change("pause", name)) }
             writeMessages(of: queue, name, write)
         }
         for job in jobs.all {

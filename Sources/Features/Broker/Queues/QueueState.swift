@@ -13,7 +13,7 @@
 //     take        the job's session, then the sequence number and the id of each message
 //     remove      ids
 //     return      due, a `Return`, ids; text: the reason
-//     unserve, purge, refill, delete
+//     unserve, purge, refill, delete, pause, resume
 //     last        the last id, in a snapshot
 
 import HeapModule
@@ -78,6 +78,8 @@ final class Queue {
     static let deadSuffix = ".dead"
 
     var settings = Settings()
+    /// Whether it takes messages, and delivers none.
+    var isPaused = false
     var messages: [Int64: Message] = [:]
     /// The size of their values.
     var bytes = 0
@@ -156,12 +158,13 @@ final class QueueState {
             let reason = try reader.text()
             for id in reader.numbers { try putBack(id, kind, due: due, reason: reason, queue, name) }
         case "unserve": unserve(queue)
+        case "pause", "resume": queue.isPaused = change.kind == "pause"
         case "purge": _ = try removeWaiting(queue)
         case "refill": try refill(queue, name)
         case "delete":
             _ = try removeWaiting(queue)
             unserve(queue)
-            queue.settings = Queue.Settings()
+            (queue.settings, queue.isPaused) = (Queue.Settings(), false)
         default: throw change.unknownKind
         }
     }
@@ -175,7 +178,8 @@ final class QueueState {
 
     private func settle(_ name: String, _ queue: Queue) {
         if isLeader { changed.insert(name) }
-        if queue.messages.isEmpty, queue.job == nil, queue.settings == Queue.Settings() { queues[name] = nil }
+        guard queue.messages.isEmpty, queue.job == nil, !queue.isPaused else { return }
+        if queue.settings == Queue.Settings() { queues[name] = nil }
     }
 
     // MARK: Adding

@@ -51,6 +51,11 @@ final class Queues: HostedService {
         case "purge", "refill", "delete", "unserve":
             _ = try call.arguments()
             host.finish(call, reply(to: call), recording: Change(call.verb, call.name))
+        case "pause", "resume":
+            _ = try call.arguments()
+            let isChange = (state.queues[call.name]?.isPaused == true) != (call.verb == "pause")
+            if isChange, state.queues[call.name] == nil { try host.checkRoom(for: Limits.serviceRowBytes) }
+            host.finish(call, .bool(isChange), recording: isChange ? Change(call.verb, call.name) : nil)
         case "list":
             dispatcher.promote(host)
             try host.list(call, names: listedNames, describe: describe)
@@ -244,7 +249,7 @@ final class Queues: HostedService {
     private func backlog(_ name: String) -> NeutralValue? {
         guard let queue = state.queues[name], let job = queue.job, queue.concurrency == 0 else { return nil }
         // Tasks that share an executor need one slot together.
-        let ready = (queue.ready.count + job.concurrency - 1) / job.concurrency
+        let ready = queue.isPaused ? 0 : (queue.ready.count + job.concurrency - 1) / job.concurrency
         return NeutralValue(pairs: ["session": .int(job.session.number), "ready": NeutralValue(ready)])
     }
 
@@ -260,7 +265,7 @@ final class Queues: HostedService {
             "served_by": queue.job.map { NeutralValue.string($0.function) } ?? .null,
             "trouble": dispatcher.trouble(of: name).map { NeutralValue.string($0) } ?? .null,
             "max_deliveries": .int(queue.settings.deliveries), "max_messages": .int(queue.settings.messages),
-            "max_bytes": .int(queue.settings.bytes),
+            "max_bytes": .int(queue.settings.bytes), "paused": .bool(queue.isPaused),
         ])
     }
 }

@@ -60,7 +60,7 @@ struct Schedule {
         return (run, skipped, next)
     }
 
-    func describe(_ name: String, running: Int) -> NeutralValue {
+    func describe(_ name: String, running: Int, isPaused: Bool) -> NeutralValue {
         func text(_ text: String) -> NeutralValue { text.isEmpty ? .null : .string(text) }
         func time(_ time: Microseconds) -> NeutralValue { time == 0 ? .null : .int(time) }
         return NeutralValue(pairs: [
@@ -69,7 +69,7 @@ struct Schedule {
             "overlap": .string(overlap.rawValue), "function": .string(job.function),
             "next": .int(progress.next), "last": time(progress.last), "running": NeutralValue(running),
             "runs": .int(progress.runs), "failures": .int(progress.failures),
-            "skipped": .int(progress.skipped),
+            "skipped": .int(progress.skipped), "paused": .bool(isPaused),
             "last_task": text(progress.lastTask), "last_error": text(pause ?? progress.lastError),
         ])
     }

@@ -6,7 +6,8 @@
 //               missed, overlap, last task, last error
 //     tick      next, planned at, how many are skipped, then the ticks that run
 //     end       the job's session, the sequence number; text: the error, if the run has failed
-//     remove
+//     remove, pause
+//     resume    next, planned at, how many are skipped
 //     retired   a job that only waits for its runs. In a snapshot
 //     runs      the job's session, then the sequence number and the tick of each run. In a snapshot
 
@@ -21,6 +22,8 @@ final class Schedules: HostedService {
     /// The name for which each job was put, and the unfinished runs of all jobs of a name.
     private var names: [SessionID: String] = [:]
     private var running: [String: Int] = [:]
+    /// A schedule stays paused when it is put again, as programs do at each start.
+    private var paused: Set<String> = []
 
     /// While the time is from the first of these to before the second, `decide` has nothing to do.
     private var earliestTime = Microseconds.min
@@ -37,15 +40,48 @@ final class Schedules: HostedService {
             _ = try call.arguments()
             let exists = schedules[call.name] != nil
             host.finish(call, .bool(exists), recording: exists ? Change("remove", call.name) : nil)
+        case "pause", "resume", "run":
+            _ = try call.arguments()
+            guard let schedule = schedules[call.name] else {
+                throw ServiceFailure(
+                    .invalid, "there is no schedule \(call.name); `isthmus schedules` lists them")
+            }
+            if call.verb == "run" { try runNow(schedule, call, host) } else { pause(schedule, call, host) }
         case "list":
             try host.list(call, names: schedules.keys) {
-                schedules[$0]?.describe($0, running: running[$0] ?? 0)
+                schedules[$0]?.describe($0, running: running[$0] ?? 0, isPaused: paused.contains($0))
             }
         default: throw call.unknownVerb
         }
     }
 
     func changed(_ call: Call, _ host: ServiceHost) {}
+
+    /// The ticks of a pause are skipped. Answers whether anything has changed.
+    private func pause(_ schedule: Schedule, _ call: Call, _ host: ServiceHost) {
+        let isChange = paused.contains(call.name) != (call.verb == "pause")
+        var change = Change(call.verb, call.name)
+        if call.verb == "resume" {
+            let (skipped, next) = schedule.timing.skip(from: schedule.progress.next, to: host.now, keeping: 0)
+            change.numbers = [next, skipped > 0 ? host.now : schedule.progress.plannedAt, skipped]
+        }
+        host.finish(call, .bool(isChange), recording: isChange ? change : nil)
+    }
+
+    /// A further tick, which does not move the others. Answers with the id of its task.
+    private func runNow(_ schedule: Schedule, _ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        guard running[call.name] ?? 0 < schedule.overlap.runsMax else {
+            throw ServiceFailure(
+                .limit,
+                "a run of the schedule \(call.name) is unfinished, and its `overlap` allows no other; wait "
+                    + "for it, or cancel the task \(schedule.progress.lastTask)")
+        }
+        let task = TaskID(session: schedule.job.session, sequence: schedule.job.nextSequence)
+        let tick = Change(
+            "tick", call.name, [schedule.progress.next, schedule.progress.plannedAt, 0, host.now])
+        host.finish(call, .string("\(task)"), recording: tick)
+        run([task.sequence], of: schedule.job, host)
+    }
 
     private func put(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         let arguments = try call.arguments(
@@ -117,7 +153,8 @@ final class Schedules: HostedService {
     }
 
     private func dueTime(of schedule: Schedule, _ name: String) -> Microseconds {
-        let waits = schedule.pause != nil || schedule.isHeldBack(running: running[name] ?? 0)
+        let waits =
+            paused.contains(name) || schedule.pause != nil || schedule.isHeldBack(running: running[name] ?? 0)
         return waits ? .max : schedule.progress.next
     }
 
@@ -153,8 +190,11 @@ final class Schedules: HostedService {
         case "retired": add(try Job(reading: &reader), name)
         case "remove":
             guard let old = schedules.removeValue(forKey: name) else { throw change.misfit }
+            paused.remove(name)
             retire(old.job)
-        case "tick":
+        case "pause": paused.insert(name)
+        case "tick", "resume":
+            if change.kind == "resume" { paused.remove(name) }
             guard var schedule = schedules[name] else { throw change.misfit }
             try tick(&schedule, name, &reader)
             schedules[name] = schedule
@@ -208,6 +248,7 @@ final class Schedules: HostedService {
 
     func snapshot(_ write: (Change) -> Void) {
         for (name, schedule) in schedules.sorted(by: { $0.key < $1.key }) { write(schedule.change(of: name)) }
+        for name in paused.sorted() { write(Change("pause", name)) }
         for job in table.all {
             guard let name = names[job.session], !job.runs.isEmpty else { continue }
             if job.isRetired {

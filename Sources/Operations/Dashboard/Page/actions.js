@@ -17,6 +17,21 @@ export function actionButton(label, request) {
     return !offered.is_read_only && h("button", { onclick: () => ask(request) }, label);
 }
 
+/**
+ * Pauses or resumes a function's jobs, a queue or a schedule.
+ * @param {"jobs" | "queues" | "schedules"} of
+ * @param {string} effect that of a pause
+ */
+export function pauseButton(of, { name, paused }, effect) {
+    const label = paused ? "Resume" : "Pause";
+    return actionButton(label, {
+        action: "pause",
+        question: `${label} ${name}?`,
+        effect: paused ? "Its work goes on." : effect,
+        answers: { [`${label} it`]: { do: label.toLowerCase(), of, name } },
+    });
+}
+
 function ask(request, error) {
     const send = (params) =>
         post(request.action, params).then(() => dialog.close(), (error) => ask(request, error));

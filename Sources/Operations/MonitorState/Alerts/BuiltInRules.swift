@@ -53,6 +53,17 @@ extension AlertRule {
             condition: .init(.value, above: 0), summary: "A queue has dead letters",
             advice: "Look at them with `isthmus queues NAME.dead --peek 10`, then refill or purge them."),
         AlertRule(
+            name: "failed_jobs", metric: "isthmus_jobs", labels: ["state": "failed"],
+            condition: .init(.value, above: 0), summary: "A function has failed jobs",
+            advice: "Look at them with `isthmus jobs --by-error`, then retry or delete them."),
+        AlertRule(
+            name: "broker_nearly_full", metric: "isthmus_broker_used_ratio",
+            condition: .init(.value, above: 0.8),
+            summary: "Jobs, queues and the other services have nearly filled --broker-memory",
+            advice:
+                "When it is full, finished jobs are dropped, the failed ones last. See `isthmus jobs` and "
+                + "`isthmus queues`, or raise the limit."),
+        AlertRule(
             name: "cache_lost", metric: "isthmus_cache_lost_shards_total",
             condition: .init(.increase, above: 0),
             summary: "A cache has lost entries with all their replicas",

@@ -69,7 +69,7 @@ struct SchedulerProcess: SchedulerGroup {
                 View("scaling") { _ in autoscaler?.report ?? ScalingReport() },
                 SchedulerGossip.view(of: gossip), ActorRow.view(of: scheduler.control),
                 StackReport.view(of: scheduler.control),
-            ]
+            ] + JobViews.all(of: scheduler.control)
 
         control = try ControlService(
             endpoint: endpoint, cluster: scheduler.control, metrics: metrics,

@@ -3,6 +3,7 @@ internal import ControlServer
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Inspection
+internal import LocalCluster
 internal import SwiftProtobuf
 internal import Wire
 
@@ -19,6 +20,19 @@ extension ControlOptions {
             try await $0.services.call(request, metadata: $0.metadata, options: ControlClient.serviceOptions)
         }
         return (try NeutralValue(decoding: Array(response.result.msgpack)), response.values)
+    }
+
+    /// Pauses or resumes a function's jobs, a queue or a schedule, and says so.
+    func setPaused(_ isPaused: Bool, _ service: String, _ name: String, noun: String, json: Bool) async throws
+    {
+        let changed = try await ask(service, isPaused ? "pause" : "resume", name).result == .bool(true)
+        if json {
+            return try JSONOutput.show(["name": name, "paused": isPaused, "changed": changed] as JSONObject)
+        }
+        let state =
+            isPaused
+            ? (changed ? "is paused" : "was paused already") : (changed ? "goes on" : "was not paused")
+        try Screen.show("\(noun) \(Pretty.escaped(name)) \(state)\n")
     }
 
     /// What a service lists for a name, or for all names if it is nil.

@@ -10,10 +10,18 @@ struct Cancel: AsyncParsableCommand {
 
     @OptionGroup var cluster: ControlOptions
     @Flag(help: "Print JSON.") var json = false
-    @Argument(help: "A task's id, as `isthmus tasks` prints it.") var task: String
+    @Argument(help: "The id of a task or a job, as `isthmus tasks` or `isthmus jobs` prints it.") var task:
+        String
 
     func run() async throws {
         let task = task
+        if let job = try await cluster.job(ifNamed: task) {
+            _ = try await cluster.ask("jobs", "cancel_many", task)
+            let isOver = job.number("ended") != nil
+            if json { return try JSONOutput.show(["job": task, "cancelled": !isOver] as JSONObject) }
+            return try Screen.show(
+                "job \(task) \(isOver ? "had ended before; nothing changed" : "is being cancelled")\n")
+        }
         let cancelled = try await cluster.withCluster {
             try await $0.calls.cancelTask(
                 .with { $0.task = task }, metadata: $0.metadata, options: $0.options

@@ -11,10 +11,17 @@ struct Explain: AsyncParsableCommand {
 
     @OptionGroup var cluster: ControlOptions
     @Flag(help: "Print JSON.") var json = false
-    @Argument(help: "A task's id, as `isthmus tasks` prints it.") var task: String
+    @Argument(help: "The id of a task or a job, as `isthmus tasks` or `isthmus jobs` prints it.") var task:
+        String
 
     func run() async throws {
-        let task = task
+        guard let job = try await cluster.job(ifNamed: task) else { return try await explain(task) }
+        if json { return try JSONOutput.show(["job": job.omitting("stdout", "stderr", "log", "traceback")]) }
+        try Screen.show(ShowJob.story(of: job))
+        if job.number("ended") == nil, let task = job.text("task") { try await explain(task) }
+    }
+
+    private func explain(_ task: String) async throws {
         let explanation = try await cluster.withCluster {
             try await $0.calls.explainTask(
                 .with { $0.task = task }, metadata: $0.metadata, options: $0.options)

@@ -18,20 +18,26 @@ struct Queues: AsyncParsableCommand {
     var peek: Int?
     @Flag(help: "Drop the messages that wait. Those that consumers hold stay.") var purge = false
     @Flag(help: "Move the dead letters back into the queue.") var refill = false
+    @Flag(help: "Deliver no message to consumers or to the function that serves it.") var pause = false
+    @Flag(help: "End the pause.") var resume = false
     @Flag(help: "Print JSON, with whole values.") var json = false
     @OptionGroup var cluster: ControlOptions
     @OptionGroup var watch: WatchOptions
 
     func validate() throws {
         try OptionChecks.text(name, "NAME", "the name of a queue, as `isthmus queues` prints it")
-        let actions = [("--peek", peek != nil), ("--purge", purge), ("--refill", refill)].filter(\.1).map(\.0)
+        let flags: [(String, Bool)] = [
+            ("--peek", peek != nil), ("--purge", purge), ("--refill", refill), ("--pause", pause),
+            ("--resume", resume),
+        ]
+        let actions = flags.filter(\.1).map(\.0)
         if actions.count > 1 {
             throw ValidationError("\(actions[0]) and \(actions[1]) exclude each other: give one")
         }
         if let action = actions.first, name == nil {
             throw ValidationError("\(action) needs the name of a queue: isthmus queues NAME \(action)")
         }
-        if watch.watch, purge || refill {
+        if watch.watch, purge || refill || pause || resume {
             throw ValidationError("--watch and \(actions[0]) exclude each other: give one")
         }
         if refill, name?.hasSuffix(".dead") == true {
@@ -41,6 +47,9 @@ struct Queues: AsyncParsableCommand {
     }
 
     func run() async throws {
+        if let name, pause || resume {
+            return try await cluster.setPaused(pause, "queues", name, noun: "the queue", json: json)
+        }
         guard let name, peek != nil || purge || refill else { return try await watch.repeating(list) }
         if peek != nil { return try await watch.repeating { try await showMessages(of: name) } }
         let reply = try await cluster.ask("queues", purge ? "purge" : "refill", name)
@@ -79,6 +88,9 @@ struct Queues: AsyncParsableCommand {
             ])
         }
         try Table.show([queueTable, topicTable], or: "no queue or topic is in use")
+        for queue in queues where queue.flag("paused") {
+            try Screen.show("\nthe queue \(queue["name"]) is paused; --resume ends that\n")
+        }
         for queue in queues where !queue["trouble"].isEmpty {
             try Screen.show("\nthe messages of \(queue["name"]) wait: \(queue["trouble"])\n")
         }

@@ -6,21 +6,41 @@ internal import Wire
 /// `isthmus schedules`
 struct Schedules: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "List the schedules, or remove one.", discussion: "Times are shown in UTC.")
+        abstract: "List the schedules, or pause, run or remove one.", discussion: "Times are shown in UTC.")
 
     @Argument(help: "Only this schedule.") var name: String?
     @Flag(help: "Remove the schedule, so that it starts no more tasks.") var remove = false
+    @Flag(help: "Skip its ticks until --resume.") var pause = false
+    @Flag(help: "End the pause.") var resume = false
+    @Flag(help: "Start a further run now.") var runNow = false
     @Flag(help: "Print JSON.") var json = false
     @OptionGroup var cluster: ControlOptions
     @OptionGroup var watch: WatchOptions
 
     func validate() throws {
         try OptionChecks.text(name, "NAME", "the name of a schedule, as `isthmus schedules` prints it")
-        if remove, name == nil { throw ValidationError("--remove needs the name of a schedule") }
-        if remove, watch.watch { throw ValidationError("--watch and --remove exclude each other: give one") }
+        let flags: [(String, Bool)] = [
+            ("--watch", watch.watch), ("--remove", remove), ("--pause", pause), ("--resume", resume),
+            ("--run-now", runNow),
+        ]
+        let given = flags.filter(\.1).map(\.0)
+        if let action = given.last, action != "--watch", name == nil {
+            throw ValidationError("\(action) needs the name of a schedule")
+        }
+        if given.count > 1 {
+            throw ValidationError("\(given[0]) and \(given[1]) exclude each other: give one")
+        }
     }
 
     func run() async throws {
+        if let name, pause || resume {
+            return try await cluster.setPaused(pause, "schedules", name, noun: "the schedule", json: json)
+        }
+        if let name, runNow {
+            let task = try await cluster.ask("schedules", "run", name).result.string ?? ""
+            if json { return try JSONOutput.show(["task": task]) }
+            return try Screen.show("the schedule \(Pretty.escaped(name)) runs as task \(task)\n")
+        }
         guard remove, let name else { return try await watch.repeating(list) }
         guard try await cluster.ask("schedules", "remove", name).result == .bool(true) else {
             throw unknown(name)
@@ -46,7 +66,8 @@ struct Schedules: AsyncParsableCommand {
             table.add([
                 schedule["name"],
                 interval.map { "every \($0)" } ?? "\(schedule["cron"]) (\(schedule["timezone"]))",
-                schedule["function"], schedule.time("next"), schedule.time("last"), schedule["running"],
+                schedule["function"], schedule.flag("paused") ? "paused" : schedule.time("next"),
+                schedule.time("last"), schedule["running"],
                 schedule["runs"], schedule["failures"], schedule["skipped"], schedule["last_error"],
             ])
         }

@@ -16,10 +16,15 @@ struct Stack: AsyncParsableCommand {
 
     @OptionGroup var cluster: ControlOptions
     @Flag(help: "Print JSON.") var json = false
-    @Argument(help: "A task's id, as `isthmus tasks` prints it.") var task: String
+    @Argument(help: "The id of a task or a job, as `isthmus tasks` or `isthmus jobs` prints it.") var task:
+        String
 
     func run() async throws {
-        let task = task
+        let job = try await cluster.job(ifNamed: task)
+        if let job, job["state"] != "running" {
+            throw CommandFailure("the job \(task) has no stack, because its state is \(job["state"])")
+        }
+        let task = job?.text("task") ?? task
         let report = try await cluster.withCluster {
             try await $0.view("stack", ["id": task], as: StackReport.self)
         }

@@ -27,6 +27,29 @@ struct Status: AsyncParsableCommand {
         return UInt64(max(0, metric?.value ?? 0))
     }
 
+    /// Empty while no service is in use.
+    private func serviceLines(_ status: Isthmus_Control_V1_StatusResponse) -> [(String, String)] {
+        func sum(_ name: String, state: String? = nil) -> UInt64 {
+            let found = status.metrics.filter {
+                $0.name == name && (state == nil || $0.labels["state"] == state)
+            }
+            return UInt64(max(0, found.reduce(0.0) { $0 + $1.value }))
+        }
+        var lines: [(String, String)] = []
+        if sum("isthmus_jobs") > 0 {
+            let states = JobFilterOptions.State.allCases.map(\.rawValue)
+            lines.append(
+                ("jobs", states.map { "\(sum("isthmus_jobs", state: $0)) \($0)" }.joined(separator: ", ")))
+        }
+        let (used, dropped) = (sum("isthmus_broker_bytes"), sum("isthmus_jobs_dropped_total"))
+        guard used > 0 else { return lines }
+        let (most, finished) = (sum("isthmus_broker_max_bytes"), sum("isthmus_broker_finished_job_bytes"))
+        var text = "\(Pretty.bytes(used)) of \(Pretty.bytes(most)) (--broker-memory)"
+        text += ", of which finished jobs \(Pretty.bytes(finished))"
+        if dropped > 0 { text += "; \(Pretty.count(dropped, "finished job")) dropped for lack of room" }
+        return lines + [("services", text)]
+    }
+
     private func text(_ status: Isthmus_Control_V1_StatusResponse) -> String {
         let counts = status.tasks
         let totals = status.totals
@@ -59,7 +82,7 @@ struct Status: AsyncParsableCommand {
         if !status.stateTrouble.isEmpty {
             lines.insert(("state", "nothing can be recorded for now: \(status.stateTrouble)"), at: 2)
         }
-        lines += Pretty.storeLines(status)
+        lines += serviceLines(status) + Pretty.storeLines(status)
         if metrics { lines += status.metrics.map { ($0.title, $0.number) } }
         lines = lines.map { (Pretty.escaped($0), Pretty.escaped($1)) }
         let width = lines.map(\.0.count).max() ?? 0

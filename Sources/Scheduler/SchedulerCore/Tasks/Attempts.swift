@@ -133,6 +133,14 @@ extension Scheduler {
         }
     }
 
+    package func retriesLeft(of task: TaskHandle) -> UInt16 { isLive(task) ? tasks[task.row].retriesLeft : 0 }
+
+    mutating func noteAttemptsUsed(of task: TaskHandle, upTo last: UInt32, retriesLeft: UInt16) {
+        guard isLive(task), tasks[task.row].phase.ending == nil else { return }
+        if tasks[task.row].attempt == 0 { tasks[task.row].attempt = last }
+        tasks[task.row].retriesLeft = min(tasks[task.row].retriesLeft, retriesLeft)
+    }
+
     /// Charges the session for the real run time. If the executor was lost, the run time is unknown.
     mutating func settleShare(_ task: TaskRow, _ report: AttemptReport) {
         guard report.status != .lost, let holding = tasks[task].phase.holding else { return }

@@ -74,7 +74,9 @@ final class AssignWriter: Part {
         if assignment.kind == .command, !worker.about.drives.isEmpty { assignment.kind = .python }
         if !client.defined.setups.isEmpty { setUp(client, assignment.kind, on: worker) }
         let isWhole =
-            client.isLasting && worker.store != nil && ledger.lineages.needsWholeValue(task, of: client)
+            worker.store != nil
+            && (client.hasEnqueuedJobs
+                || client.isLasting && ledger.lineages.needsWholeValue(task, of: client))
         let wholeFlag = isWhole ? Record.needsWholeValue : 0
         let kindFlags = worker.about.backend.isEmpty ? flagsForWorker(task) : flagsForEngine(task)
         worker.link.beginRecord(.assign, flags: assignment.flags | flags | wholeFlag | kindFlags)

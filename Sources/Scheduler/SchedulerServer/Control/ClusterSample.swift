@@ -59,11 +59,12 @@ extension SchedulerControl {
     }
 
     /// The value of one call of a service, or the map of its error.
-    package func call(_ service: String, verb: String, name: String = "") async throws(ControlError)
-        -> NeutralValue
-    {
+    package func call(
+        _ service: String, verb: String, name: String = "", arguments: NeutralValue = .null
+    ) async throws(ControlError) -> NeutralValue {
         let guest = try await guest()
-        try await guest.send(ServiceCall(request: 1, service: service, verb: verb, name: name))
+        try await guest.send(
+            ServiceCall(request: 1, service: service, verb: verb, name: name, arguments: arguments))
         let reply = await guest.replies.first { _ in true }
         await guest.close()
         guard let reply else { throw .standby }

@@ -5,12 +5,14 @@ import Wire
 import ZeroMQ
 
 extension Limits {
-    /// A value of 1 MiB, beyond which it stays in an object store, and room for a traceback.
-    static let keptOutcomeBytesMax = 2 << 20
+    /// A value is stored in one entry, which keeps the scheduler's loop for about a tenth of a second.
+    static let keptValueBytesMax = 64 << 20
+    /// An exception with its traceback.
+    static let keptFailureBytesMax = 2 << 20
 }
 
 extension KeptOutcome {
-    /// What a client would get of a task that has ended, without its output.
+    /// What a client would get of a task that has ended. Its output is kept only after a failure.
     /// - Parameter problem: why the task has no value; empty if it has one.
     init(_ entry: TaskEntry, made: MadeOutcome?, problem: String) {
         let link = OutgoingLink()
@@ -22,7 +24,7 @@ extension KeptOutcome {
         guard let outcome = entry.outcome else { preconditionFailure("an outcome is kept before it exists") }
         var head = outcome.head()
         // An exception that does not fit is raised by its summary.
-        var room = Limits.keptOutcomeBytesMax
+        var room = head.status == .value ? Limits.keptValueBytesMax : Limits.keptFailureBytesMax
         let parts = outcome.parts { [.value, .traceback, .exceptionSummary].contains($0) }.filter {
             let size = outcome.byteCount(of: ($0.view.payload, $0.firstAttachment))
             if $0.view.payload.form.isReference || size > room { return false }
@@ -30,7 +32,9 @@ extension KeptOutcome {
             return true
         }
         if head.status == .value, outcome.value() != nil, !parts.contains(where: { $0.view.kind == .value }) {
-            let why = "its value has more than 1 MiB; let it store the data, and return where that is"
+            let why =
+                "its value has more than \(Limits.keptValueBytesMax >> 20) MiB; let it store the data, and "
+                + "return where that is"
             self.init(.value, attempt: head.attempt.number, problem: why, record: [])
             return
         }
@@ -43,6 +47,17 @@ extension KeptOutcome {
         link.append(parts, of: outcome)
         link.endRecord()
         self.init(head.status, attempt: head.attempt.number, problem: problem, record: Self.record(link))
+        if head.status != .value { output = Self.output(of: outcome) }
+    }
+
+    private static func output(of outcome: StoredRecord) -> [EncodedValue] {
+        let streams: [OutcomePart] = [.standardOutput, .standardError, .log, .traceback]
+        var texts = streams.map { _ in [UInt8]() }
+        outcome.forEachPart { part, bytes in
+            if let place = streams.firstIndex(of: part.kind) { texts[place] += bytes() }
+        }
+        // All four fit into one reply. Twice what an executor keeps leaves its note on what is missing.
+        return texts.map { EncodedValue(.raw, Array($0.suffix(2 * Limits.failureOutputBytesMax - 65_536))) }
     }
 
     private static func record(_ link: OutgoingLink) -> [EncodedValue] {

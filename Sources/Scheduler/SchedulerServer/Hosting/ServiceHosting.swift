@@ -214,6 +214,33 @@ final class ServiceHosting: Part {
         return task.attempt == attempt.number && [.assigned, .following, .inside].contains(task.phase)
     }
 
+    /// How a task ends that its service has taken back. It is stored, so the next leader reads it likewise.
+    static let withdrawal = (status: OutcomeStatus.refused, reason: OutcomeReason.sessionClosed)
+
+    /// Call it when the task of a job has been submitted or restored.
+    func tellPast(of task: TaskHandle) {
+        guard let past = host.follower(of: tasks[task].id)?.past(of: tasks[task].id) else { return }
+        absorb(.attemptsUsed(task, upTo: past.attempts, retriesLeft: past.retriesLeft))
+    }
+
+    /// Whether the task belongs to a job that takes it back, instead of having its next attempt sent.
+    func withdraws(_ task: TaskHandle) -> Bool {
+        guard isInUse, tasks.holds(task), let follower = host.follower(of: tasks[task].id) else {
+            return false
+        }
+        return follower.withdraws(tasks[task].id, mayHaveBegun: core.mayHaveBegun(task), services)
+    }
+
+    /// The task goes on after this attempt.
+    func reportFailure(of ended: EndedAttempt) {
+        guard isInUse, [.exception, .lost].contains(ended.head.status), !ended.report.lacksExecutor,
+            let follower = host.follower(of: ended.head.attempt.task)
+        else { return }
+        follower.attemptFailed(
+            ended.head.attempt, FailureText(ended.outcome).message,
+            retriesLeft: core.retriesLeft(of: ended.report.task), services)
+    }
+
     /// The task of a job is running, or may have run.
     func reportStart(of task: TaskHandle) {
         services.attemptStarted(AttemptID(task: tasks[task].id, number: max(tasks[task].attempt, 1)))
@@ -222,6 +249,7 @@ final class ServiceHosting: Part {
     /// The outcome of a job's task has been recorded.
     func reportEnd(of task: TaskHandle) {
         guard let ended = core.snapshot(of: task) else { return }
+        if (ended.status, ended.reason) == Self.withdrawal { return services.taskWithdrawn(ended.id) }
         if core.mayHaveBegun(task) { reportStart(of: task) }
         if ended.reason != .unservable {
             services.offerOutcome(of: ended.id) {

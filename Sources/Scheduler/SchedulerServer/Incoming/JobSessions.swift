@@ -11,6 +11,9 @@ import Wire
 extension ClientPeer {
     /// No key has such a name, so no client can pass for a job or take over its session.
     static let keyNameOfJobs = "\njob"
+
+    /// Only their values are kept. Those of queues and schedules are dropped.
+    var hasEnqueuedJobs: Bool { isJob && about.name == Job.titleOfEnqueued }
 }
 
 extension Job {
@@ -57,8 +60,8 @@ final class JobSessions: Part {
     private func run(_ job: Job, sequence: UInt64, arguments: EncodedValue, isRepeated: Bool) {
         let (id, client) = (TaskID(session: job.session, sequence: sequence), session(of: job))
         if let task = core.task(id) {
-            if core.snapshot(of: task)?.phase == .settled { hosting.reportEnd(of: task) }
-            return
+            if core.snapshot(of: task)?.phase == .settled { return hosting.reportEnd(of: task) }
+            return hosting.tellPast(of: task)
         }
         let watermark = core.snapshot(of: client.handle)?.watermark ?? 0
         guard sequence > watermark else {
@@ -77,7 +80,7 @@ final class JobSessions: Part {
         } catch {
             return hosting.services.taskEnded(id, .failed("it cannot be submitted: \(error)"))
         }
-        guard core.task(id) == nil else { return }
+        if let task = core.task(id) { return hosting.tellPast(of: task) }
         // The reasons are those of the moment, such as a lack of workers or memory.
         hosting.services.taskEnded(id, .notRun(client.refused[sequence]?.message ?? "a task was refused"))
     }

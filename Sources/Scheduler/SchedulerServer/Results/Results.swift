@@ -12,7 +12,7 @@ final class Results: Part {
     private let objects: ObjectTables
     private let outbox: Outbox
     private let ledger: TaskLedger
-    private let hosting: ServiceHosting
+    let hosting: ServiceHosting
     let batches: BatchResults
     private let readers: BatchReaders
     private let chunks: ChunkSender

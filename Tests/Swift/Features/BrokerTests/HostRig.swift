@@ -15,11 +15,16 @@ final class HostRig {
     private(set) var unfinished: [TaskID] = []
     private(set) var closedJobs: [SessionID] = []
     private(set) var cancelled: Set<TaskID> = []
+    private(set) var warnings: [String] = []
+    private let bytesMax: Int
 
-    init(now: Microseconds) { host.now = now }
+    init(now: Microseconds, bytesMax: Int = 1 << 30) {
+        self.bytesMax = bytesMax
+        host.now = now
+    }
 
     private func makeHost() -> ServiceHost {
-        ServiceHost(brokerServices(), bytesMax: 1 << 30, problem: { _ in nil }) { [unowned self] in
+        ServiceHost(brokerServices(), bytesMax: bytesMax, problem: { _ in nil }) { [unowned self] in
             log.append($0)
         }
     }
@@ -74,6 +79,11 @@ final class HostRig {
         turn()
     }
 
+    func withdrawTask() {
+        host.taskWithdrawn(unfinished.removeFirst())
+        turn()
+    }
+
     /// A new host takes over after this time. Returns the tasks that it asks for again.
     @discardableResult func failOver(after time: Microseconds, fromSnapshot: Bool = false) throws -> [TaskID]
     {
@@ -101,7 +111,8 @@ final class HostRig {
                 asked.append(TaskID(session: job.session, sequence: sequence))
             case .closeJob(let session): closedJobs.append(session)
             case .cancel(let task, _): cancelled.insert(task)
-            case .release, .warn, .message: break
+            case .warn(let text): warnings.append(text)
+            case .release, .message: break
             }
         }
         let known = Set(tasks)

@@ -8,11 +8,11 @@ private let second: Microseconds = 1_000_000
 
 extension HostRig {
     /// Returns the id of the job that stands for it.
-    @discardableResult fileprivate func enqueue(
+    @discardableResult func enqueue(
         _ id: String, of definition: String = "f", _ rules: [String: NeutralValue] = [:]
     ) throws -> String? {
         let job: [String: NeutralValue] = [
-            "kind": .int(1), "digest": .bytes([UInt8](repeating: 1, count: 16)),
+            "function": .string("f"), "kind": .int(1), "digest": .bytes([UInt8](repeating: 1, count: 16)),
         ]
         _ = try call("jobs", "define", definition, job, values: [EncodedValue(.neutral, [0xa1, 0x66])])
         let arguments = rules.merging(["definition": .string(definition)]) { $1 }
@@ -20,18 +20,18 @@ extension HostRig {
             .string
     }
 
-    fileprivate func status(_ id: String, _ field: String = "state") throws -> String? {
+    func status(_ id: String, _ field: String = "state") throws -> String? {
         try call("jobs", "status", id).value[field]?.string
     }
 
-    fileprivate func succeed(bytes: Int = 1) {
+    func succeed(bytes: Int = 1) {
         let value = EncodedValue(.raw, [UInt8](repeating: 7, count: bytes))
         host.attemptStarted(AttemptID(task: unfinished[0], number: 1))
         host.offerOutcome(of: unfinished[0]) { KeptOutcome(.value, attempt: 1, problem: "", record: [value]) }
         endTask()
     }
 
-    fileprivate var lasting: [Change] {
+    var lasting: [Change] {
         var changes: [Change] = []
         host.snapshot { if let change = $0.change { changes.append(change) } }
         return changes

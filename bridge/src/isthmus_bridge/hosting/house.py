@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 import _isthmus
 from isthmus_bridge import calls, endings
-from isthmus_bridge._limits import OUTPUT_BYTES_PER_TASK_MAX
+from isthmus_bridge._limits import FAILURE_OUTPUT_BYTES_MAX, OUTPUT_BYTES_PER_TASK_MAX
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.runtime import guests, programs, work
 from isthmus_bridge.runtime.guests import Guest
@@ -109,7 +109,8 @@ class House:
             detail = detail or guest.warning
         if guest.output is not None:
             written = guest.output.copy().items()
-            parts = (*parts, *((kind, calls.RAW, bytes(data), ()) for kind, data in written if data))
+            most = OUTPUT_BYTES_PER_TASK_MAX if status == endings.VALUE else FAILURE_OUTPUT_BYTES_MAX
+            parts = (*parts, *((kind, calls.RAW, bytes(data[-most:]), ()) for kind, data in written if data))
         guest.output = guest.subtasks = None
         try:
             _isthmus.finish_guest(guest.ticket, status, reason, detail, parts)
@@ -148,7 +149,7 @@ def _divided(stream: Any, kind: int) -> Iterator[None]:
         guest = guests.running()
         if guest is None or not isinstance(text, str):
             return plain(text)  # type: ignore[misc]
-        guest.write(kind, text, OUTPUT_BYTES_PER_TASK_MAX)
+        guest.write(kind, text, FAILURE_OUTPUT_BYTES_MAX)
         return len(text)
 
     # An initializer may have set a stream that cannot be changed, or none.

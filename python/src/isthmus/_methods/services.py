@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from .._services.counters import Counter, Event
     from .._services.enqueued import Job, JobStatus, State
     from .._services.enqueuing import Rate
+    from .._services.job_selection import JobSelection
     from .._services.locks import Lock
     from .._services.nodes import NodeInfo
     from .._services.queues import Queue
@@ -179,6 +180,13 @@ def schedules(self: Owner) -> list[ScheduleStatus]:
     return listed(self)
 
 
+def get_schedule(self: Owner, name: str) -> Schedule:
+    """Return a handle of the schedule with this name, from any client. This does not check that it exists."""
+    from .._services.schedules import Schedule
+
+    return Schedule(self, name)
+
+
 def unschedule(self: Owner, name: str) -> bool:
     """Remove a schedule. Returns whether it existed."""
     from .._services.schedules import Schedule
@@ -237,7 +245,8 @@ def enqueue(
         at: the earliest time at which the job starts. It must have a time zone.
         key: prevents duplicates. If an unfinished job has this key, that job is returned instead.
         rate: a rate limit, shared by all jobs whose `Rate` has the same name.
-        keep: how many seconds the status and result are kept after the job ends. Default: an hour.
+        keep: how many seconds the status and result are kept after the job ends. Default: an hour, or two
+            weeks if it fails.
         kwargs: the keyword arguments of `fn`.
         task_options: any of `Client.options`, except `cache` and `deadline`.
     """
@@ -286,3 +295,24 @@ async def jobs_async(self: Owner, state: State | None = None, limit: int = 100) 
     from .._services import enqueued, steps
 
     return await steps.run_async(enqueued.listed(self, state, limit))
+
+
+def find_jobs(
+    self: Owner,
+    state: State | None = None,
+    *,
+    function: Callable[..., object] | str | None = None,
+    since: float | timedelta | datetime | None = None,
+    error: str | None = None,
+) -> JobSelection:
+    """Select jobs, to list, retry, cancel or delete them. This does not ask the scheduler.
+
+    Args:
+        function: a function, or its name with or without its module, such as "shop:invoice".
+        since: a time, or a duration before now. A finished job counts by its end, and any other by the time
+            at which it was enqueued.
+        error: a text that their error contains.
+    """
+    from .._services.job_selection import JobSelection
+
+    return JobSelection(self, state, function, since, error)

@@ -216,6 +216,14 @@ class RedisQueue(Queue[T]):
         """Return false."""
         return False
 
+    def pause(self) -> bool:
+        """Raise `ServiceError`: consumers read from Redis themselves."""
+        self._refuse("pause", "stop its consumers, or use a queue of the scheduler")
+
+    def resume(self) -> bool:
+        """Return false."""
+        return False
+
     @property
     def dead_letters(self) -> Queue[T]:
         """See `Queue`."""

@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
+import pickle
+from collections.abc import Callable
 from concurrent.futures import CancelledError
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import Any, Final, Generic, Literal, TypeAlias, TypeVar, get_args
 
+from isthmus_bridge import envelopes
+
 from .. import _current, _outcomes
+from .._base.threaded import awaitable
 from .._owner import Owner
 from .._protocol import service_records as records
+from .._protocol import wire
 from .._running_task import get_task
-from ..errors import ServiceError, UnknownJob
-from .call import Call
-from .calls import Calls
-from .handle import Handle, calls_of, check_integer, packed
-from .steps import Steps, ask, checked_timeout, run, run_async
+from ..errors import ServiceError
+from .handle import Handle, calls_of, check_integer
+from .job_calls import SERVICE, JobChanges, answered, change, request, unknown
+from .job_definitions import update
+from .steps import Steps, checked_timeout, run, run_async
 
 T = TypeVar("T")
 State: TypeAlias = Literal["scheduled", "waiting", "running", "succeeded", "failed", "cancelled"]
 
-SERVICE: Final = "jobs"
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=timezone.utc)
 #: The scheduler's `listedJobsMax` and `progressMessageBytesMax`.
 _LISTED_MAX: Final = 1_000
@@ -58,21 +63,32 @@ class JobStatus:
     message: str
     #: Why the job failed, why no worker can run it, or why its result was not kept.
     error: str | None
+    #: Its place in listings: a job that is enqueued later has a higher number.
+    number: int = field(default=0, compare=False)
 
 
-def _status(told: dict[str, Any]) -> JobStatus:
-    known = {name: told[name] for name in JobStatus.__dataclass_fields__}
+@dataclass(frozen=True)
+class JobDetails:
+    """How the attempts of a job have failed, and what the last one has written."""
+
+    #: The number, the time in UTC and the error of each of the latest 50 failed attempts, oldest first.
+    errors: list[tuple[int, datetime, str]]
+    #: The standard output of the last attempt. Like the other texts, it is empty unless the job has failed.
+    stdout: str
+    #: Its standard error.
+    stderr: str
+    #: Its log records.
+    log: str
+    #: The traceback of its exception.
+    traceback: str
+
+
+def status_of(told: dict[str, Any]) -> JobStatus:
+    known = {name: told[name] for name in JobStatus.__dataclass_fields__ if name in told}
     for name in ("enqueued", "due", "ended"):
         if known[name] is not None:
             known[name] = EPOCH + timedelta(microseconds=known[name])
     return JobStatus(**known)
-
-
-def request(calls: Calls, verb: str, name: str, payloads: bytes = b"", /, **arguments: object) -> Steps[Any]:
-    """Make a call that the service answers at once, and return its value."""
-    call: Call[Any] = Call(calls, records.call_body(SERVICE, verb, name, packed(arguments)) + payloads)
-    yield from ask(calls, call)
-    return call.result()
 
 
 class Job(Handle, Generic[T]):
@@ -93,11 +109,11 @@ class Job(Handle, Generic[T]):
 
     def status(self) -> JobStatus:
         """The job's current state and progress."""
-        return _status(run(self._about("status")))
+        return status_of(run(self._about("status")))
 
     async def status_async(self) -> JobStatus:
         """Like `status`, without blocking the event loop."""
-        return _status(await run_async(self._about("status")))
+        return status_of(await run_async(self._about("status")))
 
     def cancel(self, *, running: bool = True) -> bool:
         """Cancel the job. Returns True if its function has not been called and never will be.
@@ -122,14 +138,72 @@ class Job(Handle, Generic[T]):
         """Like `result`, without blocking the event loop. If this is cancelled, the job goes on."""
         return await run_async(self._result(timeout))
 
+    def details(self) -> JobDetails:
+        """The errors of the job's attempts, and its output if it has failed."""
+        told = run(self._about("show"))
+        errors = [
+            (one["attempt"], EPOCH + timedelta(microseconds=one["time"]), one["error"])
+            for one in told["errors"]
+        ]
+        return JobDetails(errors, told["stdout"], told["stderr"], told["log"], told["traceback"])
+
+    def arguments(self) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """The job's positional arguments and keywords. Raises `ServiceError` once it has succeeded."""
+        call = self._answer("arguments", b"", {})
+        self._found(call.result())
+        for codec, data in records.decode_payloads(call.payloads):
+            stored = pickle.loads(data) if codec == wire.PICKLE else envelopes.unpack_rest(data)
+            if codec != wire.PICKLE:
+                stored = (stored["args"], stored["kwargs"]) if isinstance(stored, dict) else (stored, {})
+            return tuple(stored[0]), stored[1]
+        words = f"the arguments of the job {self.id} are not kept: it has succeeded, or ended before 0.4.0"
+        raise ServiceError(words, "invalid")
+
+    def retry(self) -> bool:
+        """Run a failed or cancelled job again, with all its retries.
+
+        Returns False for any other job, so asking twice runs it once. Raises `ServiceError` if its arguments
+        are not kept, or an unfinished job has its key.
+        """
+        return self._changed(change(self._owner(), "retry", self.id, {}))
+
+    def delete(self) -> None:
+        """Delete a finished job. Raises `ServiceError` if it has not ended."""
+        self._changed(change(self._owner(), "delete", self.id, {}))
+
+    def update(self, fn: Callable[..., object], /) -> bool:
+        """Like `JobSelection.update`. Raises `ServiceError` if the job has a task now."""
+        return self._changed(update(self._owner(), fn, self.id, {}))
+
+    details_async = awaitable(details)
+    arguments_async = awaitable(arguments)
+    retry_async = awaitable(retry)
+    delete_async = awaitable(delete)
+    update_async = awaitable(update)
+
+    def _changed(self, steps: Steps[JobChanges]) -> bool:
+        changes = run(steps)
+        for why in changes.skipped:
+            raise ServiceError(f"the job {self.id} stays as it is: {why}", "invalid")
+        return changes.changed > 0
+
+    def _read(self, part: int, size: int) -> Steps[bytearray]:
+        """An outcome that does not fit into one reply is read in pieces."""
+        data = bytearray()
+        while len(data) < size:
+            call = yield from answered(
+                self._calls(), "read", self.id, b"", {"part": part, "offset": len(data)}
+            )
+            self._found(call.result())
+            data += records.decode_payloads(call.payloads)[0][1]
+        return data
+
     def _about(self, verb: str, **arguments: Any) -> Steps[Any]:
         return self._found((yield from request(self._calls(), verb, self.id, **arguments)))
 
     def _found(self, reply: Any) -> Any:
         if reply is None:
-            raise UnknownJob(
-                f"there is no job {self.id!r}: the id is wrong, or it has ended longer ago than its `keep`"
-            )
+            raise unknown(self.id)
         return reply
 
     def _result(self, timeout: float | timedelta | None) -> Steps[T]:
@@ -137,10 +211,12 @@ class Job(Handle, Generic[T]):
         call = yield from self._wait("result", timeout)
         if call is None:
             raise TimeoutError(f"the job {self.id} did not end within {timeout} seconds")
-        status = _status(self._found(call.result()))
+        status = status_of(self._found(call.result()))
         if status.state == "cancelled":
             raise CancelledError(f"the job {self.id} was cancelled")
         record = [data for _, data in records.decode_payloads(call.payloads)]
+        for part, size in enumerate(call.result().get("sizes", ())):
+            record.append(bytes((yield from self._read(part, size))))
         if not record:
             words = f"the job {self.id} has {status.state}, but its outcome is not kept: {status.error}"
             raise ServiceError(words, "limit")
@@ -156,13 +232,18 @@ class Job(Handle, Generic[T]):
         return value
 
 
-def listed(client: Owner, state: State | None, limit: int) -> Steps[list[JobStatus]]:
-    """See `Client.jobs`."""
+def check_listing(state: object, limit: object) -> None:
+    """Raise `ValueError` or `TypeError` unless jobs can be listed so."""
     if state not in (None, *get_args(State)):
         raise ValueError(f"state is None or one of {', '.join(get_args(State))}, not {state!r}")
     check_integer("limit", limit, 1, _LISTED_MAX)
+
+
+def listed(client: Owner, state: State | None, limit: int) -> Steps[list[JobStatus]]:
+    """See `Client.jobs`."""
+    check_listing(state, limit)
     rows = yield from request(calls_of(client, SERVICE), "list", "", state=state, limit=limit)
-    return [_status(row) for row in rows]
+    return [status_of(row) for row in rows]
 
 
 def report_progress(done: int, total: int | None = None, message: str = "") -> bool:

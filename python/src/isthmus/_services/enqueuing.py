@@ -1,34 +1,24 @@
-"""Hands a call to the cluster as a job.
-
-Jobs share their *definition*: the function, its options and the client's code. It is named by its digest, and
-sent only if the scheduler does not have it.
-"""
+"""Hands a call to the cluster as a job."""
 
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from hashlib import blake2b
 from typing import Any, Final
 
 from isthmus_bridge.runtime.client_features import hooks
 
-from .._base import limits
-from .._code import shipment
-from .._engine.engine import Engine
 from .._owner import Owner
 from .._pickling.packing import with_context
 from .._protocol import service_records as records
 from .._protocol import wire
-from .._task import TaskFunction
-from ..errors import LimitExceeded
-from ..options import TaskOptions
 from . import jobs
-from .enqueued import EPOCH, SERVICE, Job, request
-from .handle import calls_of, check_integer, check_name, microseconds, packed
+from .enqueued import EPOCH, Job
+from .handle import calls_of, check_integer, check_name, microseconds
+from .job_calls import SERVICE, request
+from .job_definitions import checked_options, definition_of
 from .steps import Steps
 
 #: The scheduler's `rateCountMax`.
@@ -89,51 +79,18 @@ def enqueue(
 ) -> Steps[Job[Any]]:
     """See `Client.enqueue`."""
     calls = calls_of(client, SERVICE)
-    options = _checked_options(function, task_options)
+    options = checked_options(function, task_options)
     about, payloads = jobs.describe(calls.engine, "enqueue", function, task_options, call, with_code=False)
     jobs.warn_of_initializer(client, "enqueue", about)
     defined, (codec, data) = records.decode_payloads(payloads)
     if hooks and about["kind"] != wire.KIND_COMMAND:
         data = with_context(codec, data, options.name)
     definition, arguments = records.payload(*defined), records.payload(codec, data)
-    code = code_digest = b""
-    if about["kind"] == wire.KIND_PYTHON or options.drives:
-        code, code_digest = _code(calls.engine, options, len(definition))
-    # The definition runs with the Python of the client that has sent it.
-    name = blake2b(packed(about) + code_digest + bytes(sys.version_info[:2]), digest_size=16).hexdigest()
+    has_code = about["kind"] == wire.KIND_PYTHON or bool(options.drives)
+    name, define = definition_of(calls, function, about, definition, options if has_code else None)
     own = os.urandom(16).hex()
     while (found := (yield from request(calls, "enqueue", own, arguments, definition=name, **rules))) is None:
-        setup = records.payload(wire.PICKLE, code) if code else b""
-        yield from request(calls, "define", name, definition + setup, **about, code=bool(code))
+        yield from define()
     job: Job[Any] = Job(client, found)
     job.is_new = found == own
     return job
-
-
-def _checked_options(function: object, given: dict[str, Any]) -> TaskOptions:
-    options = TaskOptions().changed(given, "enqueue")
-    if isinstance(function, TaskFunction):
-        options = function.merged_options(options)
-    if options.cache:
-        raise TypeError(
-            "enqueue() does not take the option cache: pass cache=False, and use key against repeats"
-        )
-    if options.deadline is not None:
-        raise TypeError("enqueue() does not take the option deadline, since a job may wait: use timeout")
-    return options
-
-
-def _code(engine: Engine, options: TaskOptions, taken: int) -> tuple[bytes, bytes]:
-    shipped = shipment.of_engine[engine]
-    if shipped.has_code and options.has_engine:
-        raise ValueError(
-            "enqueue() cannot bring packages, py_modules or working_dir to the engine of the option backend"
-        )
-    code, digest = shipped.for_enqueued()
-    if code and taken + len(code) > limits.MESSAGE_BYTES_MAX:
-        raise LimitExceeded(
-            f"the function takes {taken + len(code)} bytes with this client's files, and a job keeps at "
-            f"most {limits.MESSAGE_BYTES_MAX}. Nothing was sent. Install the code on the workers",
-            taken + len(code),
-        )
-    return code, digest

@@ -49,7 +49,7 @@ def describe(
         raise TypeError(f"{asked}() needs a function or swift(name), not {function!r}")
     if _is_generator(function):
         raise TypeError(
-            f"{asked}() cannot use the generator function {_name_of(function)}: nobody iterates it, so its "
+            f"{asked}() cannot use the generator function {name_of(function)}: nobody iterates it, so its "
             "body would never run. Pass a function without yield"
         )
     if isinstance(function, _command.Command):
@@ -62,7 +62,7 @@ def describe(
         if call is not None:
             parts.append(_for_swift(engine, function, *call))
     else:
-        kind, codec, name = wire.KIND_PYTHON, wire.PICKLE, _name_of(function)
+        kind, codec, name = wire.KIND_PYTHON, wire.PICKLE, name_of(function)
         if isinstance(function, TaskFunction):
             options, function = function.merged_options(options), function.importable()
         options = replace(options, name=options.name or name)
@@ -153,7 +153,8 @@ def _is_generator(function: Callable[..., Any]) -> bool:
     )
 
 
-def _name_of(function: object) -> str:
+def name_of(function: object) -> str:
+    """The name of a Python function in listings."""
     name = function_name(function)
     return name.encode(errors="replace")[: limits.SERVICE_NAME_BYTES_MAX].decode(errors="ignore")
 

@@ -64,6 +64,8 @@ class QueueStatus:
     max_bytes: int = limits.QUEUE_BYTES_DEFAULT
     #: Why the tasks of `serve` cannot run now.
     trouble: str | None = None
+    #: Whether it delivers no message until `Queue.resume`.
+    paused: bool = False
 
 
 class Queue(Sender, Generic[T]):
@@ -241,6 +243,17 @@ class Queue(Sender, Generic[T]):
         """Stop starting tasks for the messages. Returns whether the queue was served."""
         return bool(self._ask("unserve"))
 
+    def pause(self) -> bool:
+        """Deliver no further message to consumers or to the function that serves it, until `resume`.
+
+        Puts go on. Returns False if it was paused already.
+        """
+        return bool(self._ask("pause"))
+
+    def resume(self) -> bool:
+        """End a pause. Returns False if there was none."""
+        return bool(self._ask("resume"))
+
     @property
     def dead_letters(self) -> Queue[T]:
         """The queue of messages that have failed permanently. Each has a `reason`."""
@@ -276,6 +289,8 @@ class Queue(Sender, Generic[T]):
     put_many_async = confirmed(put_many, is_one=False)
     serve_async = awaitable(serve)
     unserve_async = awaitable(unserve)
+    pause_async = awaitable(pause)
+    resume_async = awaitable(resume)
     peek_async = awaitable(peek)
     purge_async = awaitable(purge)
     refill_async = awaitable(refill)

@@ -55,6 +55,8 @@ class ScheduleStatus:
     last_task: str | None
     #: The most recent error, or why the schedule is paused.
     last_error: str | None
+    #: Whether its ticks are skipped until `Schedule.resume`.
+    paused: bool = False
 
 
 def _time(since_epoch: int) -> datetime:
@@ -74,6 +76,7 @@ def _status(told: dict[str, Any]) -> ScheduleStatus:
     return ScheduleStatus(
         **{name: told[name] for name in same.split()},
         every=None if told["every_us"] is None else told["every_us"] / 1e6,
+        paused=told.get("paused", False),
         next=_time(told["next"]),
         last=None if told["last"] is None else _time(told["last"]),
     )
@@ -99,6 +102,24 @@ class Schedule(Handle):
         """Remove the schedule, so that it starts no more tasks. Returns whether it existed."""
         return bool(self._ask("remove"))
 
+    def pause(self) -> bool:
+        """Skip its ticks until `resume`, also if it is defined again. Returns False if it was paused."""
+        return bool(self._ask("pause"))
+
+    def resume(self) -> bool:
+        """End a pause. Returns False if there was none."""
+        return bool(self._ask("resume"))
+
+    def run_now(self) -> str:
+        """Start a further run now, also during a pause, and return the id of its task.
+
+        Raises `ServiceError` if a run is unfinished, and `overlap` allows no other.
+        """
+        return str(self._ask("run"))
+
+    pause_async = awaitable(pause)
+    resume_async = awaitable(resume)
+    run_now_async = awaitable(run_now)
     status_async = awaitable(status)
     remove_async = awaitable(remove)
 

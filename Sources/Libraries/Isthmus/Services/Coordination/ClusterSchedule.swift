@@ -41,6 +41,13 @@ extension Client {
     /// All schedules of the cluster, sorted by name.
     public func schedules() async throws -> [ScheduleStatus] { try await schedules(named: nil) }
 
+    /// The schedule with this name, which any client may have made; nil if there is none.
+    public func getSchedule(_ name: String) async throws -> ClusterSchedule? {
+        try await schedules(named: name).first.map {
+            ClusterSchedule(name: name, next: $0.next, client: self)
+        }
+    }
+
     /// Removes a schedule. Returns whether it existed.
     @discardableResult
     public func unschedule(_ name: String) async throws -> Bool {
@@ -101,6 +108,22 @@ public struct ClusterSchedule: Sendable {
     /// Removes the schedule. Returns whether it existed.
     @discardableResult
     public func remove() async throws -> Bool { try await client.unschedule(name) }
+
+    /// Skips its ticks until ``resume()``, also if it is defined again. Returns false if it was paused.
+    @discardableResult
+    public func pause() async throws -> Bool { try await endpoint.call("pause").decoded() }
+
+    /// Ends a pause. Returns false if there was none.
+    @discardableResult
+    public func resume() async throws -> Bool { try await endpoint.call("resume").decoded() }
+
+    /// Starts a further run now, also during a pause, and returns the id of its task.
+    ///
+    /// - Throws: `ServiceError` if a run is unfinished, and `overlap` allows no other.
+    @discardableResult
+    public func runNow() async throws -> String { try await endpoint.call("run").decoded() }
+
+    private var endpoint: ServiceEndpoint { ServiceEndpoint(client, "schedules", name) }
 }
 
 /// The settings of a schedule, and what it has done.
@@ -129,10 +152,13 @@ public struct ScheduleStatus: Sendable, Hashable, Decodable {
     public let lastTask: String?
     /// Why its last failed task has failed.
     public let lastError: String?
+    private let paused: Bool?
     private let everyMicroseconds: Int64?
     private let nextMicroseconds: Int64
     private let lastMicroseconds: Int64?
 
+    /// Whether its ticks are skipped until it is resumed.
+    public var isPaused: Bool { paused == true }
     /// Its interval; nil if it has a cron expression.
     public var every: Duration? { everyMicroseconds.map { .microseconds($0) } }
     /// The next tick.
@@ -141,7 +167,7 @@ public struct ScheduleStatus: Sendable, Hashable, Decodable {
     public var last: Date? { lastMicroseconds.map { Date(microseconds: $0) } }
 
     private enum CodingKeys: String, CodingKey {
-        case name, cron, missed, overlap, function, running, runs, failures, skipped
+        case name, cron, missed, overlap, function, running, runs, failures, skipped, paused
         case timeZone = "timezone"
         case lastTask = "last_task"
         case lastError = "last_error"

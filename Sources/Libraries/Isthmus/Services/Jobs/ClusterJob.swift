@@ -14,7 +14,7 @@ extension Client {
     ///   - time: likewise, by the clock of the scheduler.
     ///   - key: while a job with this key is unfinished, that one is returned, and nothing is enqueued.
     ///   - rate: limits the starts of all jobs that name this rate.
-    ///   - keep: how long its status and result stay after its end; nil: an hour.
+    ///   - keep: how long its status and result stay after its end; nil: an hour, or two weeks if it fails.
     /// - Throws: `ServiceError`, and what `submit` throws.
     @discardableResult
     nonisolated(nonsending) public func enqueue<each Argument: Encodable>(
@@ -113,9 +113,9 @@ public struct ClusterJob: Sendable {
     public let id: String
     /// Whether the call that has returned this has made the job, and not found it by its key or id.
     public let isNew: Bool
-    fileprivate let client: Client
+    let client: Client
 
-    private var endpoint: ServiceEndpoint { ServiceEndpoint(client, "jobs", id) }
+    var endpoint: ServiceEndpoint { ServiceEndpoint(client, "jobs", id) }
 
     /// Its state and progress.
     public func status() async throws -> JobStatus { try await found(endpoint.call("status")).decoded() }
@@ -150,19 +150,44 @@ public struct ClusterJob: Sendable {
                     task: status.task ?? "", function: status.function, attempt: status.attempt, worker: "",
                     detail: "the job \(id) was cancelled", output: ""))
         }
-        guard !reply.values.isEmpty else {
+        let record = try await record(in: reply)
+        guard !record.isEmpty else {
             throw ServiceError(
                 .limit,
                 "the job \(id) has \(status.state), but its outcome is not kept: \(status.error ?? "")")
         }
-        return try await JobOutcome(reply.values, function: status.function).value(as: type, client)
+        return try await JobOutcome(record, function: status.function).value(as: type, client)
     }
 
-    private func found(_ reply: ServiceReply) throws -> ServiceReply {
+    /// An outcome that does not fit into one reply is read in pieces.
+    private func record(in reply: ServiceReply) async throws -> [EncodedValue] {
+        guard case .array(let sizes)? = reply.value["sizes"] else { return reply.values }
+        var record: [EncodedValue] = []
+        for case .int(let size) in sizes {
+            var bytes: [UInt8] = []
+            while bytes.count < size {
+                let place: ServiceArguments = [
+                    "part": NeutralValue(record.count), "offset": NeutralValue(bytes.count),
+                ]
+                bytes += try await found(endpoint.call("read", place)).values.flatMap(\.bytes)
+            }
+            record.append(EncodedValue(.raw, bytes))
+        }
+        return record
+    }
+
+    func found(_ reply: ServiceReply) throws -> ServiceReply {
         guard case .null = reply.value else { return reply }
-        throw ServiceError(
+        throw ServiceError.unknownJob(id)
+    }
+}
+
+extension ServiceError {
+    static func unknownJob(_ id: String) -> ServiceError {
+        ServiceError(
             .notFound,
-            "there is no job \(id): the id is wrong, or the job has ended longer ago than its `keep`")
+            "there is no job \(id): the id is wrong, or the job has ended longer ago than its `keep`, or "
+                + "it was deleted or dropped for lack of room")
     }
 }
 
@@ -200,6 +225,8 @@ public struct JobStatus: Sendable, Hashable, Decodable {
     public let message: String
     /// Why it has failed, why no worker can run it, or why its value is not kept.
     public let error: String?
+    /// Its place in listings; nil from a scheduler that has no pages.
+    let number: Int64?
     private let enqueuedMicroseconds: Int64
     private let dueMicroseconds: Int64
     private let endedMicroseconds: Int64?
@@ -212,7 +239,7 @@ public struct JobStatus: Sendable, Hashable, Decodable {
     public var ended: Date? { endedMicroseconds.map { Date(microseconds: $0) } }
 
     private enum CodingKeys: String, CodingKey {
-        case id, state, function, key, task, attempt, done, total, message, error
+        case id, state, function, key, task, attempt, done, total, message, error, number
         case enqueuedMicroseconds = "enqueued"
         case dueMicroseconds = "due"
         case endedMicroseconds = "ended"

@@ -8,7 +8,10 @@ struct SharedDefinition {
     let arguments: ServiceArguments
     let values: [EncodedValue]
 
-    init(_ function: TaskFunction, _ options: TaskOptions, of session: ClientSession) throws(IsthmusError) {
+    /// - Parameter isUpdate: whether jobs with other options take it. A command among them may be a driver.
+    init(_ function: TaskFunction, _ options: TaskOptions, of session: ClientSession, isUpdate: Bool = false)
+        throws(IsthmusError)
+    {
         guard options.deadline == nil else {
             throw .invalidOptions(
                 "enqueue does not take the option deadline, since a job may wait: use timeout")
@@ -19,7 +22,9 @@ struct SharedDefinition {
         identity.uint8(function.kind.rawValue)
         identity.raw(job.definition.bytes)
         identity.fields(options.fields)
-        if options.needsCode(for: function), let code = try session.shipment.forEnqueued() {
+        if options.needsCode(for: function) || isUpdate && function.kind == .command,
+            let code = try session.shipment.forEnqueued()
+        {
             guard !session.shipment.hasCode || (options.placement.backend ?? "native") == "native" else {
                 throw .invalidOptions(
                     "enqueue cannot bring files or packages to the engine of the option backend")

@@ -87,6 +87,10 @@ final class ClusterQueue: QueueTransport {
     func refill() async throws -> Int { try await endpoint.call("refill").decoded() }
     func unserve() async throws -> Bool { try await endpoint.call("unserve").decoded() }
 
+    func setPaused(_ isPaused: Bool) async throws -> Bool {
+        try await endpoint.call(isPaused ? "pause" : "resume").decoded()
+    }
+
     func delete() async throws {
         configured.withLock { $0 = nil }
         try await endpoint.call("delete")

@@ -158,6 +158,15 @@ public struct MessageQueue<Value: Codable & Sendable>: AsyncSequence, Sendable {
     @discardableResult
     public func unserve() async throws -> Bool { try await handle.checkedTransport.unserve() }
 
+    /// Delivers no further message to consumers or to the function that serves it, until ``resume()``. Puts
+    /// go on. Returns false if it was paused already.
+    @discardableResult
+    public func pause() async throws -> Bool { try await handle.checkedTransport.setPaused(true) }
+
+    /// Ends a pause. Returns false if there was none.
+    @discardableResult
+    public func resume() async throws -> Bool { try await handle.checkedTransport.setPaused(false) }
+
     /// The next messages, which stay in the queue. The value of one that cannot be decoded is nil.
     public func peek(count: Int = 10) async throws -> [QueueMessage<Value?>] {
         try await handle.checkedTransport.peek(count: count).map {

@@ -26,9 +26,13 @@ public struct QueueStatus: Sendable, Hashable, Decodable {
     public let maxMessages: Int
     /// The bound on their size.
     public let maxBytes: Int
+    var paused: Bool?
+
+    /// Whether it delivers no message until it is resumed.
+    public var isPaused: Bool { paused == true }
 
     private enum CodingKeys: String, CodingKey {
-        case name, ready, delayed, held, dead, bytes, consumers, trouble
+        case name, ready, delayed, held, dead, bytes, consumers, trouble, paused
         case waitingPuts = "waiting_puts"
         case servedBy = "served_by"
         case maxDeliveries = "max_deliveries"

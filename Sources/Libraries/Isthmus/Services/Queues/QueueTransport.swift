@@ -32,6 +32,7 @@ protocol QueueTransport: Sendable {
     func status() async throws -> QueueStatus
     func serve(_ job: ServiceJob, concurrency: Int?) async throws
     func unserve() async throws -> Bool
+    func setPaused(_ isPaused: Bool) async throws -> Bool
 }
 
 /// One consumer. It is used by one Swift task at a time.

@@ -110,6 +110,11 @@ struct StreamQueue: QueueTransport {
     }
 
     func unserve() async throws -> Bool { false }
+
+    func setPaused(_ isPaused: Bool) async throws -> Bool {
+        if isPaused { throw lacks("pause", "stop its consumers, or use a queue of the scheduler") }
+        return false
+    }
 }
 
 extension MessageID {

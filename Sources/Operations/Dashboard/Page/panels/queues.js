@@ -1,3 +1,4 @@
+import { pauseButton } from "../actions.js";
 import { chart, historyOf, lines, rangeChoice } from "../chart.js";
 import { h } from "../dom.js";
 import { bytes, count } from "../format.js";
@@ -6,7 +7,7 @@ import { badge, card, empty, grid, matches, searchBox, table, withNote } from ".
 const MESSAGES = "isthmus_queue_messages";
 const CHARTS = { ready: "Ready messages", held: "Held by consumers", dead: "Dead letters" };
 const COLUMNS = [
-    ["Queue", (row) => withNote(row.name, h("span.bad", row.trouble))],
+    ["Queue", (row) => withNote(row.name, h("span.bad", row.paused ? "paused" : row.trouble))],
     ["Served by", (row) => row.served_by || "–"],
     ["Ready", (row) => count(row.ready), "number"],
     ["Delayed", (row) => count(row.delayed), "number"],
@@ -14,6 +15,7 @@ const COLUMNS = [
     ["Dead", (row) => row.dead ? badge(count(row.dead), "bad") : "0", "number"],
     ["Consumers", (row) => count(row.consumers), "number"],
     ["Size", (row) => bytes(row.size_bytes), "number"],
+    ["", (row) => pauseButton("queues", row, "The queue takes messages, and delivers none."), "number"],
 ];
 
 function render({ list, history }, params) {

@@ -4,7 +4,7 @@ import { duration, moment } from "../format.js";
 import { badge, card, empty, facts, link, table } from "../parts.js";
 import { query } from "../route.js";
 
-const STREAMS = { traceback: "Traceback", stdout: "Output", stderr: "Error output", log: "Log" };
+export const STREAMS = { traceback: "Traceback", stdout: "Output", stderr: "Error output", log: "Log" };
 
 export const failure = (task) => task.message || task.reason;
 export const workerLink = ({ worker, worker_name }) =>
@@ -25,7 +25,7 @@ export function cancelButton({ id, name, state }) {
 }
 
 /** It follows its end, unless the reader has scrolled away from there. */
-function output(text) {
+export function output(text) {
     function onscroll({ target }) {
         target.isHeld = target.scrollTop + target.clientHeight < target.scrollHeight - 8;
     }

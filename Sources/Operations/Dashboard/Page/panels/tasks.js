@@ -18,7 +18,9 @@ function render({ list: { tasks, more } }, params) {
         ? empty("No task matches", "The search covers ids, names, workers and error messages.")
         : empty(
             which(params) === "slowest" ? "No task has run yet" : `No ${which(params)} tasks`,
-            "They appear here by themselves.",
+            which(params) === "waiting"
+                ? ["Jobs that are delayed or paused have no task yet. See ", link("jobs", {}, "Jobs"), "."]
+                : "They appear here by themselves.",
         );
     const columns = [
         ["Task", (task) => withNote(link("task", { id: task.id }, task.name), h("code", task.id))],

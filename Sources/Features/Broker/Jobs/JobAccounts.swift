@@ -1,0 +1,82 @@
+import Services
+import TaskModel
+import Wire
+
+/// The numbers and sizes of the jobs. A job is taken out before it changes, and added again afterwards.
+struct JobAccounts {
+    final class Tally {
+        let function: String
+        var counts: [EnqueuedJob.State: Int] = [:]
+        var total = 0
+
+        init(_ function: String) { self.function = function }
+    }
+
+    /// By the paths of the functions.
+    private(set) var tallies: [String: Tally] = [:]
+    private(set) var bytes = 0
+    /// Of the jobs that have ended. The second is for the failed ones among them, and for the definitions
+    /// that only such jobs use.
+    private(set) var finishedBytes = 0
+    private(set) var failedBytes = 0
+
+    mutating func add(_ job: EnqueuedJob) {
+        job.counted = job.state(at: 0)
+        count(job, 1)
+    }
+
+    mutating func remove(_ job: EnqueuedJob) { count(job, -1) }
+
+    private mutating func count(_ job: EnqueuedJob, _ sign: Int) {
+        let size = sign * job.bytes
+        bytes += size
+        if job.end != nil { finishedBytes += size }
+        if job.counted == .failed { failedBytes += size }
+        let tally = tallies[job.path] ?? Tally(job.function)
+        tally.counts[job.counted, default: 0] += sign
+        tally.total += sign
+        if tally.total == 0 { tallies[job.path] = nil }
+        if tally.total == 1 { tallies[job.path] = tally }
+        guard let definition = job.definition else { return }
+        let before = Self.finishedBytes(of: definition)
+        definition.users += sign
+        if job.end != nil { definition.finishedUsers += sign }
+        let growth = Self.finishedBytes(of: definition) - before
+        (finishedBytes, failedBytes) = (finishedBytes + growth, failedBytes + growth)
+    }
+
+    private static func finishedBytes(of definition: JobDefinition) -> Int {
+        definition.users > 0 && definition.users == definition.finishedUsers ? definition.template.bytes : 0
+    }
+}
+
+/// The jobs in the order of their numbers, for pages that begin anywhere.
+struct JobIndex {
+    private var jobs: [EnqueuedJob] = []
+    private var gone = 0
+
+    mutating func append(_ job: EnqueuedJob) { jobs.append(job) }
+
+    mutating func remove(_ job: EnqueuedJob) {
+        (job.isGone, job.arguments, job.outcome, job.output, job.definition) = (true, nil, [], [], nil)
+        gone += 1
+        guard 4 * gone > jobs.count else { return }
+        jobs.removeAll(where: \.isGone)
+        gone = 0
+    }
+
+    /// Some of them may be gone.
+    func jobs(after first: Int64 = 0, before end: Int64 = .max) -> ArraySlice<EnqueuedJob> {
+        let start = place { $0 > first }
+        return jobs[start..<max(start, place { $0 >= end })]
+    }
+
+    private func place(where isReached: (Int64) -> Bool) -> Int {
+        var (low, high) = (0, jobs.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if isReached(jobs[middle].number) { high = middle } else { low = middle + 1 }
+        }
+        return low
+    }
+}

@@ -1,0 +1,138 @@
+// The verbs that retry, cancel, delete or update one job or many. A call does a bounded part of the work, and
+// says where the next one goes on. So other tasks are served in between, and no job is looked at twice.
+
+import Services
+import TaskModel
+import Wire
+
+extension Jobs {
+    /// In the place of an id, it stands for all jobs that pass the filter.
+    private static var many: String { "*" }
+
+    private enum Verdict {
+        case changed
+        /// The verb does not concern a job in this state.
+        case passed
+        case skipped(why: String)
+    }
+
+    func change(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        let own = ["cancel_many": ["running"], "update": ["definition"]][call.verb] ?? []
+        let arguments = try call.arguments(among: JobFilter.argumentNames + ["after", "until"] + own)
+        let (filter, isOne) = (try JobFilter(arguments, now: host.now), call.name != Self.many)
+        let stops = try arguments.flag("running") ?? true
+        // Jobs that are enqueued meanwhile are left alone.
+        let until = try arguments.number("until", in: 0...Int64.max - 1) ?? state.lastNumber
+        var (rest, code) = (ArraySlice<EnqueuedJob>(), JobDefinition?.none)
+        if call.verb == "update" {
+            code = state.definitions[try arguments.text("definition") ?? ""]
+            guard code != nil else { return host.answer(call, .bool(false)) }
+        }
+        if !isOne {
+            rest = state.index.jobs(after: try arguments.number("after") ?? 0, before: until + 1)
+        } else if let job = state.jobs[call.name] {
+            rest = [job]
+        } else {
+            return host.answer(call, .null)
+        }
+        // A copy, because a job that is deleted changes the index.
+        let (page, total) = (Array(rest.prefix(Limits.scannedJobsMax)), rest.count)
+        rest = []
+        var (changed, seen, skipped) = (0, 0, [String: Int]())
+        for job in page where changed < Limits.changedJobsMax {
+            seen += 1
+            guard filter.matches(job) else { continue }
+            let verdict =
+                if let code {
+                    isOne || filter.function != nil || job.path == code.path
+                        ? update(job, to: code, host) : Verdict.passed
+                } else if call.verb == "retry" {
+                    retry(job, evenIfCancelled: isOne || filter.state != nil, for: call, host)
+                } else if call.verb == "delete" {
+                    delete(job, host)
+                } else {
+                    cancelAmongMany(job, evenIfBegun: stops, host)
+                }
+            if case .changed = verdict { changed += 1 }
+            if case .skipped(let why) = verdict { skipped[why, default: 0] += 1 }
+        }
+        let reasons = skipped.sorted { $0.key < $1.key }.map { NeutralPair(.string($0), NeutralValue($1)) }
+        let reply = NeutralValue(pairs: [
+            "changed": NeutralValue(changed), "skipped": .map(reasons), "until": .int(until),
+            "next": seen < total ? .int(page[seen - 1].number) : .null,
+        ])
+        host.finish(call, reply, recording: nil)
+    }
+
+    private func retry(_ job: EnqueuedJob, evenIfCancelled: Bool, for call: Call, _ host: ServiceHost)
+        -> Verdict
+    {
+        guard job.end?.state == .failed || job.end?.state == .cancelled && evenIfCancelled else {
+            return .passed
+        }
+        guard let arguments = job.arguments else { return .skipped(why: Self.lackOfArguments) }
+        guard state.keys[job.key] == nil else { return .skipped(why: "an unfinished job has the same key") }
+        guard host.hasRoom(for: arguments.bytes.count + Limits.serviceRowBytes) else {
+            return .skipped(why: "unfinished work fills --broker-memory; try again when it is done")
+        }
+        host.record(Change("retry", job.id, [host.now, call.id.session.number]), of: self)
+        return .changed
+    }
+
+    private static var lackOfArguments: String {
+        "it cannot be retried, because an earlier release has not kept its arguments"
+    }
+
+    private func delete(_ job: EnqueuedJob, _ host: ServiceHost) -> Verdict {
+        guard job.end != nil else { return .skipped(why: "it has not ended; cancel it first") }
+        host.record(Change("expire", job.id), of: self)
+        return .changed
+    }
+
+    private func cancelAmongMany(_ job: EnqueuedJob, evenIfBegun: Bool, _ host: ServiceHost) -> Verdict {
+        guard job.end == nil, !job.isCancelled else { return .passed }
+        guard evenIfBegun || !job.hasBegun else { return .skipped(why: "it has begun") }
+        job.isUnwanted = true
+        cancel(job, evenIfBegun: evenIfBegun, host)
+        return .changed
+    }
+
+    /// The job keeps its arguments and options.
+    private func update(_ job: EnqueuedJob, to code: JobDefinition, _ host: ServiceHost) -> Verdict {
+        guard job.end?.state != .succeeded else { return .passed }
+        guard let old = job.definition?.template else { return .skipped(why: Self.lackOfArguments) }
+        guard job.end != nil || job.task == nil else {
+            return .skipped(why: "it runs, or its task waits for a slot")
+        }
+        guard old.kind == code.template.kind else {
+            return .skipped(why: "its arguments are encoded for another kind of function")
+        }
+        let digest = old.options.reduce(UInt64(0xcbf2_9ce4_8422_2325)) {
+            ($0 ^ UInt64($1)) &* 0x100_0000_01b3
+        }
+        let name = "\(SessionID(digest))+\(code.name)"
+        if state.definitions[name] == nil {
+            guard host.hasRoom(for: code.template.bytes + old.options.count) else {
+                return .skipped(why: "unfinished work fills --broker-memory; try again when it is done")
+            }
+            host.record(Change(defining: name, as: code.template.copy(options: old.options)), of: self)
+        }
+        host.record(Change("update", job.id, texts: [name]), of: self)
+        return .changed
+    }
+
+    /// Answers whether that has changed anything.
+    func pause(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        _ = try call.arguments()
+        let isChange = state.paused.contains(call.name) != (call.verb == "pause")
+        if call.verb == "pause" {
+            try host.checkRoom(for: Limits.serviceRowBytes)
+        } else if !isChange,
+            let other = JobFilter.names(of: call.name, at: call.name).first(where: state.paused.contains)
+                ?? state.paused.sorted().first(where: { $0.hasSuffix(":" + call.name) })
+        {
+            throw ServiceFailure(.invalid, "these jobs are paused under the name \(other); resume that")
+        }
+        host.finish(call, .bool(isChange), recording: isChange ? Change(call.verb, call.name) : nil)
+    }
+}

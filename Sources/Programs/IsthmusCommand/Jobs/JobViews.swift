@@ -1,0 +1,101 @@
+internal import Inspection
+internal import SchedulerServer
+internal import Wire
+
+/// The views of jobs and schedules; see docs/reference/views.md. None of them has arguments or values.
+enum JobViews {
+    /// The page asks every second.
+    private static let outputBytesMax = 64 << 10
+
+    static func all(of control: SchedulerControl) -> [View] {
+        let filters = ["state", "function", "error"]
+        return [
+            View("jobs", parameters: filters + ["before", "limit"]) { given in
+                let limit = try given.number("limit", in: 1...1_000, or: 100)
+                var (before, jobs) = (
+                    Optional(Int64(try given.number("before", in: 1...Int.max, or: .max))), [ServiceRow]()
+                )
+                let functions = try await control.listing(of: "jobs", verb: "list_functions").map(
+                    ServiceRow.init)
+                while let from = before, jobs.count < limit, !functions.isEmpty {
+                    let own = [
+                        ("before", NeutralValue.int(from)), ("limit", NeutralValue(limit - jobs.count)),
+                    ]
+                    let page = try await call(control, "jobs", "list_page", "", pairs(filters, given) + own)
+                    (before, jobs) = (page.number("next"), jobs + page.rows("jobs"))
+                }
+                let next = functions.isEmpty ? nil : before
+                return ["functions": functions, "jobs": jobs, "next_page": next] as JSONObject
+            },
+            View("job", parameters: ["id"]) { given in
+                let tail = [("tail", NeutralValue(outputBytesMax))]
+                // At the top, its `error` would look like that of the view.
+                return ["job": try await call(control, "jobs", "show", try given.text("id"), tail)]
+            },
+            View("schedules") { _ in
+                ["schedules": try await control.listing(of: "schedules").map(ServiceRow.init)]
+            },
+            View("change_jobs", parameters: ["do", "id"] + filters, isAction: true) { given in
+                try await changeJobs(control, given, filter: pairs(filters, given))
+            },
+            View("pause", parameters: ["do", "of", "name"], isAction: true) { given in
+                let (verb, service) = (try given.text("do"), try given.text("of"))
+                guard ["pause", "resume"].contains(verb), ["jobs", "queues", "schedules"].contains(service)
+                else {
+                    throw ViewFailure(
+                        .invalid, "`do` is pause or resume, and `of` is jobs, queues or schedules")
+                }
+                return ["changed": try await call(control, service, verb, try given.text("name"))]
+            },
+            View("run_schedule", parameters: ["name"], isAction: true) { given in
+                ["task": try await call(control, "schedules", "run", try given.text("name"))]
+            },
+        ]
+    }
+
+    private static func changeJobs(
+        _ control: SchedulerControl, _ given: ViewArguments, filter: [(String, NeutralValue)]
+    ) async throws -> JSONObject {
+        guard
+            let verb = ["retry": "retry", "cancel": "cancel_many", "delete": "delete"][try given.text("do")],
+            (given["id"] == nil) != filter.isEmpty
+        else { throw ViewFailure(.invalid, "`do` is retry, cancel or delete, with either `id` or a filter") }
+        var (changed, place, reasons) = (Int64(0), [(String, NeutralValue)](), Set<String>())
+        repeat {
+            let step = try await value(control, "jobs", verb, given["id"] ?? "*", filter + place)
+            changed += ServiceRow(step).number("changed") ?? 0
+            if case .map(let skipped)? = step["skipped"] {
+                reasons.formUnion(skipped.compactMap(\.key.string))
+            }
+            guard let next = ServiceRow(step).number("next") else { break }
+            place = [("after", .int(next)), ("until", step["until"] ?? .null)]
+        } while true
+        guard reasons.isEmpty else {
+            let why = reasons.sorted().joined(separator: "; ")
+            throw ViewFailure(.invalid, "\(changed) jobs were changed, and others were skipped: \(why)")
+        }
+        return ["changed": changed]
+    }
+
+    private static func pairs(_ names: [String], _ given: ViewArguments) -> [(String, NeutralValue)] {
+        names.compactMap { name in given[name].map { (name, NeutralValue.string($0)) } }
+    }
+
+    private static func call(
+        _ control: SchedulerControl, _ service: String, _ verb: String, _ name: String,
+        _ arguments: [(String, NeutralValue)] = []
+    ) async throws -> ServiceRow {
+        ServiceRow(try await value(control, service, verb, name, arguments))
+    }
+
+    private static func value(
+        _ control: SchedulerControl, _ service: String, _ verb: String, _ name: String,
+        _ arguments: [(String, NeutralValue)]
+    ) async throws -> NeutralValue {
+        let map = NeutralValue.map(arguments.map { NeutralPair(.string($0), $1) })
+        let reply = try await control.call(service, verb: verb, name: name, arguments: map)
+        if reply == .null { throw ViewFailure(.notFound, "there is no job \"\(name.prefix(80))\"") }
+        if reply["code"] != nil { throw ViewFailure(.invalid, reply["message"]?.string ?? "") }
+        return reply
+    }
+}

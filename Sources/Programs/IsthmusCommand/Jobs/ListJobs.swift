@@ -1,0 +1,123 @@
+internal import ArgumentParser
+internal import Inspection
+internal import LocalCluster
+internal import Wire
+
+/// `isthmus jobs list`
+struct ListJobs: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the jobs, the latest first.",
+        discussion: "Without a filter, it begins with the numbers of each function's jobs.")
+
+    @OptionGroup var filter: JobFilterOptions
+    @Flag(help: "Count all failed jobs by function and error. Numbers in errors make no difference.")
+    var byError = false
+    @Flag(help: "Show their arguments too. This needs a client's access, and a worker for pickled ones.")
+    var arguments = false
+    @Option(help: ArgumentHelp("The most jobs to list.", valueName: "count")) var limit = 100
+    @Option(help: ArgumentHelp("Go on with the page that the last one has named.", valueName: "number"))
+    var page: Int64?
+    @Flag(help: "Print JSON.") var json = false
+    @OptionGroup var cluster: ControlOptions
+    @OptionGroup var connection: ClientOptions
+    @OptionGroup var watch: WatchOptions
+
+    private static let rowsPerCall = 1_000
+    private static let textWidth = 100
+
+    func validate() throws {
+        if limit < 1 { throw ValidationError("--limit \(limit): give a number of at least 1") }
+        if byError, arguments || page != nil || (filter.state ?? .failed) != .failed {
+            throw ValidationError(
+                "--by-error counts all failed jobs: leave out --arguments, --page and --state")
+        }
+    }
+
+    func run() async throws {
+        try await watch.repeating { if byError { try await showErrors() } else { try await showJobs() } }
+    }
+
+    /// Returns where the next page begins, if there may be one.
+    private func scan(_ filter: JobFilterOptions, most: Int, _ take: (ServiceRow) -> Void) async throws
+        -> Int64?
+    {
+        var (before, count) = (page, 0)
+        repeat {
+            let own: [String: NeutralValue?] = [
+                "limit": NeutralValue(min(most - count, Self.rowsPerCall)),
+                "before": before.map { NeutralValue.int($0) },
+            ]
+            let reply = try await cluster.ask("jobs", "list_page", "", arguments: filter.arguments(own))
+            let jobs = ServiceRow(reply.result).rows("jobs")
+            for job in jobs { take(job) }
+            (before, count) = (ServiceRow(reply.result).number("next"), count + jobs.count)
+        } while before != nil && count < most
+        return before
+    }
+
+    private func showJobs() async throws {
+        var jobs: [ServiceRow] = []
+        let next = try await scan(filter, most: limit) { jobs.append($0) }
+        let all = ServiceRow.all(in: try await cluster.ask("jobs", "list_functions", "").result)
+        var calls: [JobArguments] = []
+        if arguments { calls = try await JobArguments.of(jobs, connection, cluster) }
+        if json {
+            let byID = Dictionary(zip(jobs.map { $0["id"] }, calls.map(\.json))) { first, _ in first }
+            let report: JSONObject = [
+                "functions": all, "jobs": jobs, "arguments": arguments ? byID : nil, "next_page": next,
+            ]
+            return try JSONOutput.show(report, keepsKeys: true)
+        }
+        var columns: [Table.Column] = [
+            .text("JOB"), .text("STATE"), .text("FUNCTION"), .number("ATTEMPT"), .text("DUE"), .text("ENDED"),
+        ]
+        if arguments { columns.append(.text("ARGUMENTS")) }
+        var table = Table(columns + [.text("ERROR")])
+        for (place, job) in jobs.enumerated() {
+            var cells = [
+                job["id"], job["state"], job["path"], job["attempt"], job.time("due"), job.time("ended"),
+            ]
+            if arguments { cells.append(Self.shortened(calls[place].text)) }
+            table.add(cells + [Self.shortened(job["error"])])
+        }
+        let tables = filter.isEmpty && page == nil ? [Self.table(of: all), table] : [table]
+        try Table.show(tables, or: filter.isEmpty ? "there is no job" : "no job passes the filter")
+        if let next { try Screen.show("\nthere may be more: add --page \(next), or raise --limit\n") }
+    }
+
+    private static func table(of functions: [ServiceRow]) -> Table {
+        let states = JobFilterOptions.State.allCases.map(\.rawValue)
+        var table = Table([.text("FUNCTION")] + states.map { .number($0.uppercased()) } + [.text("PAUSED")])
+        for row in functions {
+            table.add([row["name"]] + states.map { row[$0] } + [row.flag("paused") ? "yes" : ""])
+        }
+        return table
+    }
+
+    private func showErrors() async throws {
+        var (failed, groups) = (filter, [[String]: (count: Int, example: ServiceRow)]())
+        failed.state = .failed
+        _ = try await scan(failed, most: .max) { job in
+            let words = job["error"].split(whereSeparator: \.isWhitespace)
+            let form = words.map {
+                $0.contains(where: \.isNumber) && !$0.hasSuffix("Error:") ? "" : String($0)
+            }
+            groups[[job["path"]] + form, default: (0, job)].count += 1
+        }
+        let ordered = groups.values.sorted { ($0.count, $0.example["id"]) > ($1.count, $1.example["id"]) }
+        if json {
+            let rows: [JSONObject] = ordered.map { ["count": $0.count, "example": $0.example] }
+            return try JSONOutput.show(["errors": rows])
+        }
+        var table = Table([.number("JOBS"), .text("FUNCTION"), .text("FOR EXAMPLE"), .text("ERROR")])
+        for (count, job) in ordered.prefix(limit) {
+            table.add(["\(count)", job["path"], job["id"], Self.shortened(job["error"])])
+        }
+        try Table.show([table], or: "no failed job passes the filter")
+        if ordered.count > limit { try Screen.show("\nthere are \(ordered.count) errors: raise --limit\n") }
+    }
+
+    private static func shortened(_ text: String) -> String {
+        text.count > textWidth ? text.prefix(textWidth - 1) + "…" : text
+    }
+}

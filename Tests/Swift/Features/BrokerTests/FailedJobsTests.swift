@@ -1,0 +1,175 @@
+import Services
+import TaskModel
+import TestTraits
+import Testing
+import Wire
+
+private let second: Microseconds = 1_000_000
+private let day = 86_400 * second
+
+extension HostRig {
+    fileprivate func fail(_ error: String = "OSError: down", bytes: Int = 1) {
+        let task = unfinished[0]
+        let attempt = (host.follower(of: task)?.past(of: task)?.attempts ?? 0) + 1
+        host.offerOutcome(of: task) {
+            var outcome = KeptOutcome(.exception, attempt: attempt, problem: error, record: [filled(bytes)])
+            outcome.output = [EncodedValue(.raw, Array("printed".utf8))]
+            return outcome
+        }
+        endTask(.failed(error))
+    }
+
+    /// Repeats a verb for many jobs to its end, and returns how many each call has changed.
+    fileprivate func changeAll(_ verb: String, _ filter: [String: NeutralValue] = [:]) throws
+        -> [NeutralValue]
+    {
+        var (counts, arguments) = ([NeutralValue](), filter)
+        repeat {
+            let step = try call("jobs", verb, "*", arguments).value
+            counts.append(try #require(step["changed"]))
+            (arguments["after"], arguments["until"]) = (step["next"], step["until"])
+        } while arguments["after"] != .null
+        return counts
+    }
+
+    /// As the scheduler does before it sends an attempt.
+    fileprivate func withdraws(_ task: TaskID) -> Bool {
+        host.follower(of: task)?.withdraws(task, mayHaveBegun: false, host) == true
+    }
+}
+
+private func filled(_ count: Int) -> EncodedValue { EncodedValue(.raw, [UInt8](repeating: 7, count: count)) }
+
+@Suite(.clockless) struct FailedJobsTests {
+    private let rig = HostRig(now: 1_800_000_000 * second, bytesMax: 4_000_000)
+
+    @Test(arguments: [false, true]) func aFailedJobKeepsAllForTwoWeeks(fromSnapshot: Bool) throws {
+        try rig.enqueue("a")
+        try rig.enqueue("brief", ["keep_us": .int(day)])
+        for _ in 0..<2 { rig.fail() }
+        try rig.failOver(after: 14 * day - second, fromSnapshot: fromSnapshot)
+        let shown = try rig.call("jobs", "show", "a").value
+        #expect(try shown["stdout"] == .string("printed") && rig.status("brief") == nil)
+        #expect(try rig.call("jobs", "arguments", "a").values == [EncodedValue(.neutral, [0x90])])
+        #expect(try rig.changeAll("retry") + rig.changeAll("retry") == [.int(1), .int(0)])
+        rig.fail("KeyError: 7")
+        try rig.failOver(after: 0, fromSnapshot: fromSnapshot)
+        guard case .array(let errors)? = try rig.call("jobs", "show", "a").value["errors"] else {
+            throw WireError("no list")
+        }
+        #expect(
+            errors.map { $0["attempt"] } == [.int(1), .int(2)] && errors[1]["error"]?.string == "KeyError: 7")
+        rig.pass(14 * day + 60 * second)
+        #expect(rig.host.bytes == 0 && rig.lasting.isEmpty)
+    }
+
+    @Test func aRetryDoesNotTakeTheKeyOfAnotherJob() throws {
+        try rig.enqueue("a", ["key": .string("k")])
+        rig.fail()
+        try rig.enqueue("b", ["key": .string("k")])
+        #expect(
+            try rig.call("jobs", "retry", "a").value["skipped"]?["an unfinished job has the same key"]
+                == .int(1))
+        rig.fail()
+        #expect(try rig.call("jobs", "retry", "a").value["changed"] == .int(1))
+        try rig.failOver(after: 0, fromSnapshot: true)
+        #expect(try rig.enqueue("c", ["key": .string("k")]) == "a")
+    }
+
+    @Test func aRestoredTaskIsReplacedByOneThatGoesOnCounting() throws {
+        try rig.enqueue("a")
+        let task = rig.tasks[0]
+        rig.host.follower(of: task)?.attemptFailed(
+            AttemptID(task: task, number: 2), "no", retriesLeft: 3, rig.host)
+        #expect(!rig.withdraws(task))
+        try rig.failOver(after: 0, fromSnapshot: true)
+        rig.host.attemptStarted(AttemptID(task: task, number: 1_001))
+        #expect(rig.withdraws(task))
+        rig.withdrawTask()
+        let past = try #require(rig.host.follower(of: rig.tasks[1])?.past(of: rig.tasks[1]))
+        #expect(past.attempts == 2 && past.retriesLeft == 3 && !rig.withdraws(rig.tasks[1]))
+    }
+
+    @Test func pausedJobsKeepNoTurnOfTheirRate() throws {
+        let rate: [String: NeutralValue] = [
+            "rate": .string("r"), "rate_count": .int(1), "rate_period_us": .int(1),
+        ]
+        for id in ["a", "b"] { try rig.enqueue(id, of: "1@shop", rate) }
+        try rig.enqueue("other", of: "2@mail", rate)
+        #expect(try rig.call("jobs", "pause", "shop:f").value == .bool(true) && rig.withdraws(rig.tasks[0]))
+        rig.withdrawTask()
+        try rig.failOver(after: 0, fromSnapshot: true)
+        rig.pass(day / 100)
+        #expect(
+            try rig.status("other") == "succeeded" && rig.status("a", "error")?.contains("paused") == true)
+        #expect(try rig.call("jobs", "resume", "f").isError)
+        #expect(try rig.call("jobs", "resume", "shop:f").value == .bool(true))
+        rig.succeed()
+        rig.pass(second)
+        #expect(try rig.status("a") == "succeeded" && rig.status("b") == "succeeded")
+    }
+
+    @Test func finishedJobsGiveWayAndFailedOnesOnlyAfterAWarning() throws {
+        for number in 0..<3 {
+            try rig.enqueue("failed \(number)")
+            rig.fail(bytes: 1_000_000)
+        }
+        for number in 0..<10 {
+            try rig.enqueue("\(number)")
+            rig.succeed(bytes: 400_000)
+        }
+        #expect(try rig.status("7") == nil && rig.status("8") == "succeeded" && rig.host.bytes <= 4_000_000)
+        #expect(
+            try !rig.call("queues", "put", "q", ["wait": .bool(false)], values: [filled(1_500_000)]).isError)
+        rig.pass(29 * second)
+        #expect(try rig.status("9") == nil && rig.status("failed 0") == "failed")
+        #expect(rig.warnings.contains { $0.contains("are dropped when it is full") })
+        rig.pass(2 * second)
+        #expect(try rig.status("failed 0") == nil && rig.status("failed 1") == "failed")
+    }
+
+    @Test func manyJobsAreListedAndChangedInSteps() throws {
+        let rig = HostRig(now: 1_800_000_000 * second)
+        for number in 0..<1_100 { try rig.enqueue("\(number)", ["delay_us": .int(day)]) }
+        #expect(try rig.changeAll("cancel_many") == [.int(1_000), .int(100)])
+        let page = try rig.call("jobs", "list_page", "", ["limit": .int(2), "before": .int(50)]).value
+        #expect(page["next"] == .int(48))
+        #expect(try rig.changeAll("retry") == [.int(0)])
+        #expect(try rig.changeAll("delete", ["state": .string("cancelled")]) == [.int(1_000), .int(100)])
+        rig.pass(61 * second)
+        #expect(rig.host.bytes == 0 && rig.lasting.isEmpty)
+    }
+
+    @Test(arguments: UInt64(1)...20) func aSnapshotGivesTheSameJobsAsTheLog(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        func draw(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+        func view() throws -> [NeutralValue] {
+            try ["list", "list_functions"].map { try rig.call("jobs", $0, "").value }
+        }
+        for step in 0..<150 {
+            let (id, module) = ("\(draw(step + 1))", draw(2))
+            switch draw(12) {
+            case 0...2:
+                let rules: [String: NeutralValue] = [
+                    "key": .string("\(draw(20))"), "delay_us": .int(Int64(draw(2)) * second),
+                ]
+                try rig.enqueue("\(step)", of: "\(module)@m\(module)", rules)
+            case 3 where !rig.unfinished.isEmpty: rig.succeed()
+            case 4 where !rig.unfinished.isEmpty, 5 where !rig.unfinished.isEmpty: rig.fail()
+            case 6: _ = try rig.begin("jobs", ["retry", "delete", "cancel"][draw(3)], id)
+            case 7: _ = try rig.changeAll("retry", ["function": .string("m\(module):f")])
+            case 8: _ = try rig.call("jobs", "update", id, ["definition": .string("\(module)@m\(module)")])
+            case 9: _ = try rig.call("jobs", draw(2) == 0 ? "pause" : "resume", "m\(module):f")
+            case 10:
+                let (before, bytes) = (try view(), rig.host.bytes)
+                try rig.failOver(after: 0, fromSnapshot: draw(2) == 0)
+                #expect(try view() == before && rig.host.bytes == bytes)
+            default: rig.pass(Int64(draw(900_000)), endingTasks: false)
+            }
+        }
+        for module in 0..<2 { _ = try rig.call("jobs", "resume", "m\(module):f") }
+        while !rig.unfinished.isEmpty { rig.succeed() }
+        rig.pass(15 * day)
+        #expect(rig.host.bytes == 0 && rig.lasting.isEmpty)
+    }
+}

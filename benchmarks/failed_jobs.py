@@ -1,0 +1,101 @@
+"""`python -m benchmarks.failed_jobs`: lists and retries many failed jobs, beside the tasks of a client."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import isthmus
+from isthmus._client.embedded import find_binary
+
+from .rows import Row
+
+#: The longest wait for the jobs, in seconds.
+PATIENCE = 900
+LOOK_SECONDS = 0.2
+IDLE_SECONDS = 2
+
+
+def beside(client: isthmus.Client, work: Callable[[], object]) -> tuple[float, float]:
+    """The seconds that the work takes, and the longest round trip of a task meanwhile."""
+    done = threading.Event()
+
+    def longest() -> float:
+        most = 0.0
+        while not done.wait(0.005):
+            start = time.perf_counter()
+            client.submit(abs, 1).result()
+            most = max(most, time.perf_counter() - start)
+        return most
+
+    with ThreadPoolExecutor(1) as pool:
+        trips, start = pool.submit(longest), time.perf_counter()
+        try:
+            work()
+        finally:
+            done.set()
+        return time.perf_counter() - start, trips.result()
+
+
+def await_ends(client: isthmus.Client) -> None:
+    deadline = time.monotonic() + PATIENCE
+    while client.jobs("waiting", 1) or client.jobs("running", 1):
+        if time.monotonic() > deadline:
+            raise SystemExit(f"the jobs have not ended in {PATIENCE} s")
+        time.sleep(LOOK_SECONDS)
+
+
+def measure(address: str, count: int, database: Path) -> None:
+    def invoice(order: int) -> int:
+        return database.stat().st_size + order
+
+    with isthmus.Client(address) as operator, isthmus.Client(address, durability="none") as other:
+        with ThreadPoolExecutor(32) as pool:
+            list(pool.map(lambda order: operator.enqueue(invoice, order), range(count)))
+        await_ends(operator)
+        database.touch()
+        failed = operator.find_jobs("failed")
+
+        def list_all() -> None:
+            if sum(1 for _ in failed) != count:
+                raise SystemExit("the listing is not whole")
+
+        def retry_all() -> None:
+            if failed.retry().changed != count:
+                raise SystemExit("not all jobs were retried")
+
+        _, idle = beside(other, lambda: time.sleep(IDLE_SECONDS))
+        steps = {"listing": list_all, "retrying": retry_all, "running": lambda: await_ends(operator)}
+        for what, work in steps.items():
+            seconds, longest = beside(other, work)
+            Row(f"{what} {count:,} jobs", seconds, "s").report()
+            Row(f"{what}: the longest round trip of a task", longest * 1e3, "ms", "idle", idle * 1e3).report()
+        if failed.list():
+            raise SystemExit("a job has failed again")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--jobs", type=int, default=100_000)
+    count = parser.parse_args().jobs
+    with tempfile.TemporaryDirectory() as folder:
+        command = [str(find_binary()), "up", "--directory", folder, "--state", f"{folder}/state"]
+        command += ["--slots", "2", "--python", sys.executable, "--log-level", "error"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as cluster:
+            try:
+                assert cluster.stdout is not None
+                measure(json.loads(cluster.stdout.readline())["address"], count, Path(folder, "database"))
+            finally:
+                cluster.terminate()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,74 @@
+"""Calls of the service that keeps jobs."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from .._owner import Owner
+from .._protocol import service_records as records
+from ..errors import UnknownJob
+from .call import Call
+from .calls import Calls
+from .handle import calls_of, packed
+from .steps import Steps, ask
+
+SERVICE: Final = "jobs"
+
+
+@dataclass(frozen=True)
+class JobChanges:
+    """What a request for many jobs has done."""
+
+    #: The number of jobs that were changed.
+    changed: int
+    #: The numbers of the jobs that could not be changed, by the reasons.
+    skipped: dict[str, int]
+
+
+def request(calls: Calls, verb: str, name: str, payloads: bytes = b"", /, **arguments: object) -> Steps[Any]:
+    """Make a call that the service answers at once, and return its value."""
+    return (yield from answered(calls, verb, name, payloads, arguments)).result()
+
+
+def answered(
+    calls: Calls, verb: str, name: str, payloads: bytes, arguments: Mapping[str, object]
+) -> Steps[Call[Any]]:
+    """Like `request`, for a reply with payloads."""
+    call: Call[Any] = Call(calls, records.call_body(SERVICE, verb, name, packed(arguments)) + payloads)
+    yield from ask(calls, call)
+    return call
+
+
+def unknown(job_id: str) -> UnknownJob:
+    """The error for an id that the scheduler does not know."""
+    return UnknownJob(
+        f"there is no job {job_id!r}: the id is wrong, or it has ended longer ago than its `keep`, or it was "
+        "deleted or dropped for lack of room"
+    )
+
+
+def change(
+    client: Owner,
+    verb: str,
+    name: str,
+    arguments: Mapping[str, object],
+    define: Callable[[], Steps[object]] | None = None,
+) -> Steps[JobChanges]:
+    """Repeat a verb until it has looked at all jobs. `define` sends the definition that `update` names."""
+    calls, changed, skipped = calls_of(client, SERVICE), 0, Counter[str]()
+    place: dict[str, int] = {}
+    while True:
+        step = yield from request(calls, verb, name, **arguments, **place)
+        if step is None:
+            raise unknown(name)
+        if step is False and define is not None:
+            yield from define()
+            continue
+        changed += step["changed"]
+        skipped.update(step["skipped"])
+        if step["next"] is None:
+            return JobChanges(changed, dict(skipped))
+        place = {"after": step["next"], "until": step["until"]}

@@ -1,0 +1,107 @@
+"""Jobs share their *definition*: the function, its options and the client's code.
+
+It is named by its digest, and sent only if the scheduler does not have it.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Mapping
+from functools import partial
+from hashlib import blake2b
+from typing import Any, Final
+
+from .._base import limits
+from .._code import shipment
+from .._command import Command
+from .._engine.engine import Engine
+from .._owner import Owner
+from .._protocol import service_records as records
+from .._protocol import wire
+from .._task import TaskFunction
+from ..errors import LimitExceeded
+from ..options import SwiftFunction, TaskOptions
+from . import jobs
+from .calls import Calls
+from .handle import calls_of, packed
+from .job_calls import SERVICE, JobChanges, change, request
+from .steps import Steps
+
+#: The name of a definition has a digest, the module, and at most 255 bytes.
+_MODULE_BYTES_MAX: Final = 200
+
+
+def update(
+    client: Owner, function: Callable[..., Any], name: str, selection: Mapping[str, object]
+) -> Steps[JobChanges]:
+    """See `JobSelection.update`."""
+    calls, options = calls_of(client, SERVICE), checked_options(function, {})
+    about, definition = jobs.describe(calls.engine, "update", function, {}, with_code=False)
+    # A command may be a driver, which needs the code too.
+    has_code = about["kind"] != wire.KIND_SWIFT
+    code, define = definition_of(calls, function, about, definition, options if has_code else None)
+    return (yield from change(client, "update", name, {**selection, "definition": code}, define))
+
+
+def definition_of(
+    calls: Calls, function: object, about: dict[str, object], payload: bytes, with_code: TaskOptions | None
+) -> tuple[str, Callable[[], Steps[object]]]:
+    """The name of a definition, and a function that sends it."""
+    code, code_digest = (b"", b"") if with_code is None else _code(calls.engine, with_code, len(payload))
+    # The definition runs with the Python of the client that has sent it.
+    name = blake2b(packed(about) + code_digest + bytes(sys.version_info[:2]), digest_size=16).hexdigest()
+    if module := _module_of(function):
+        name += f"@{module}"
+
+    def define() -> Steps[object]:
+        setup = records.payload(wire.PICKLE, code) if code else b""
+        return request(calls, "define", name, payload + setup, **about, code=bool(code))
+
+    return name, define
+
+
+def path_of(function: Callable[..., Any]) -> str:
+    """The name under which the scheduler lists its jobs, such as "shop:invoice"."""
+    name = function.name if isinstance(function, SwiftFunction) else jobs.name_of(function)
+    return f"{module}:{name}" if (module := _module_of(function)) else name
+
+
+def _module_of(function: object) -> str:
+    """Commands and Swift functions have the prefixes that the Swift client gives them."""
+    if isinstance(function, SwiftFunction):
+        return "command" if isinstance(function, Command) else "swift"
+    while isinstance(function, partial):
+        function = function.func
+    module = getattr(function, "__module__", None)
+    is_usable = isinstance(module, str) and module.isprintable() and len(module.encode()) <= _MODULE_BYTES_MAX
+    return str(module) if is_usable else ""
+
+
+def checked_options(function: object, given: dict[str, Any]) -> TaskOptions:
+    """The options of a job. Raises `TypeError` for those that it cannot have."""
+    options = TaskOptions().changed(given, "enqueue")
+    if isinstance(function, TaskFunction):
+        options = function.merged_options(options)
+    if options.cache:
+        raise TypeError(
+            "enqueue() does not take the option cache: pass cache=False, and use key against repeats"
+        )
+    if options.deadline is not None:
+        raise TypeError("enqueue() does not take the option deadline, since a job may wait: use timeout")
+    return options
+
+
+def _code(engine: Engine, options: TaskOptions, taken: int) -> tuple[bytes, bytes]:
+    shipped = shipment.of_engine[engine]
+    if shipped.has_code and options.has_engine:
+        raise ValueError(
+            "enqueue() cannot bring packages, py_modules or working_dir to the engine of the option backend"
+        )
+    code, digest = shipped.for_enqueued()
+    if code and taken + len(code) > limits.MESSAGE_BYTES_MAX:
+        raise LimitExceeded(
+            f"the function takes {taken + len(code)} bytes with this client's files, and a job keeps at "
+            f"most {limits.MESSAGE_BYTES_MAX}. Nothing was sent. Install the code on the workers",
+            taken + len(code),
+        )
+    return code, digest

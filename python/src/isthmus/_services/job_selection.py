@@ -1,0 +1,125 @@
+"""Finds many jobs, and retries, cancels, deletes, updates or pauses them."""
+
+from __future__ import annotations
+
+import builtins
+from collections.abc import Callable, Iterator
+from datetime import datetime, timedelta
+from typing import Any
+
+from .._base.threaded import awaitable
+from .._owner import Owner
+from . import job_definitions
+from .enqueued import EPOCH, JobStatus, check_listing, status_of
+from .handle import calls_of, check_name, microseconds
+from .job_calls import SERVICE, JobChanges, change, request
+from .steps import run
+
+#: In the place of an id, it stands for all jobs that pass the filter.
+_MANY = "*"
+_PAGE = 1_000
+
+
+class JobSelection:
+    """The jobs that pass a filter, from `Client.find_jobs`. Iterating gives their statuses, newest first.
+
+    Each method looks at the jobs of that moment, and works through them in steps between which the scheduler
+    serves others.
+    """
+
+    def __init__(
+        self,
+        client: Owner,
+        state: str | None,
+        function: Callable[..., Any] | str | None,
+        since: float | timedelta | datetime | None,
+        error: str | None,
+    ) -> None:
+        check_listing(state, 1)
+        if callable(function):
+            function = job_definitions.path_of(function)
+        if function is not None:
+            check_name("a function", function)
+        if error is not None and not isinstance(error, str):
+            raise TypeError(f"error is a text that the jobs' errors contain, not {error!r}")
+        given: dict[str, Any] = {"state": state, "function": function, "error": error}
+        if isinstance(since, datetime):
+            if since.utcoffset() is None:
+                raise ValueError(f"since has no time zone: give {since} a tzinfo, or call its astimezone()")
+            given["since"] = (since - EPOCH) // timedelta(microseconds=1)
+        elif since is not None:
+            given["within_us"] = microseconds("since", since)
+        self._client, self._filter = client, {name: one for name, one in given.items() if one is not None}
+
+    def __iter__(self) -> Iterator[JobStatus]:
+        last = None
+        while len(page := self.list(_PAGE, after=last)) == _PAGE:
+            yield from page
+            last = page[-1]
+        yield from page
+
+    def __repr__(self) -> str:
+        return f"<JobSelection {self._filter}>"
+
+    def list(self, limit: int = 100, *, after: JobStatus | None = None) -> builtins.list[JobStatus]:
+        """A page of at most 1,000 jobs, newest first. A page with fewer than `limit` is the last one.
+
+        Args:
+            after: the last job of the page before.
+        """
+        check_listing(None, limit)
+        calls, before = calls_of(self._client, SERVICE), None if after is None else after.number
+        found: builtins.list[JobStatus] = []
+        while True:
+            page = run(
+                request(calls, "list_page", "", **self._filter, limit=limit - len(found), before=before)
+            )
+            found += map(status_of, page["jobs"])
+            if (before := page["next"]) is None or len(found) == limit:
+                return found
+
+    def retry(self) -> JobChanges:
+        """Run the failed jobs again, with all their retries.
+
+        Cancelled jobs are included only if the selection names that state.
+        """
+        return run(change(self._client, "retry", _MANY, self._filter))
+
+    def cancel(self, *, running: bool = True) -> JobChanges:
+        """Cancel the unfinished jobs. If `running` is false, those that have begun go on."""
+        return run(change(self._client, "cancel_many", _MANY, {**self._filter, "running": running}))
+
+    def delete(self) -> JobChanges:
+        """Delete the finished jobs, with their arguments and results."""
+        return run(change(self._client, "delete", _MANY, self._filter))
+
+    def update(self, fn: Callable[..., object], /) -> JobChanges:
+        """Give failed and delayed jobs this function, with the present files and `env` of this client.
+
+        They keep their arguments and options. If the selection names no function, it means this one.
+        """
+        return run(job_definitions.update(self._client, fn, _MANY, self._filter))
+
+    def pause(self) -> bool:
+        """Start no further attempt of the function's jobs, also of later ones, until `resume`.
+
+        The selection must name a function, and nothing else. Returns False if they were paused already.
+        """
+        return self._of_function("pause")
+
+    def resume(self) -> bool:
+        """End a pause. Returns False if there was none."""
+        return self._of_function("resume")
+
+    def _of_function(self, verb: str) -> bool:
+        if self._filter.keys() != {"function"}:
+            raise ValueError(f"{verb}() concerns all jobs of a function: select by the function alone")
+        return bool(run(request(calls_of(self._client, SERVICE), verb, self._filter["function"])))
+
+    list_async = awaitable(list)  # noqa: A003 - it means the method
+    retry_async = awaitable(retry)
+    cancel_async = awaitable(cancel)
+    delete_async = awaitable(delete)
+    update_async = awaitable(update)
+    pause_async = awaitable(pause)
+    resume_async = awaitable(resume)
