@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from backend_engines import SECONDS
-from kit.cluster import BINARY, eventually, is_alive
+from kit.cluster import BINARY, eventually, is_alive, temporary_cluster
 
 import isthmus
 
@@ -156,10 +156,14 @@ def test_the_executable_starts_an_engine_for_the_program(tmp_path):
 
 @pytest.mark.engines("ray")
 @pytest.mark.usefixtures("client")
-@pytest.mark.parametrize(
-    "token", [{}, {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": "wrong"}], ids=["none", "wrong"]
-)
-def test_a_ray_that_wants_a_token_is_named_as_the_cause(engine, tmp_path, token):
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("RAY_AUTH")}
-    done = finished([*RUN, "--backend", engine.address, "--", "true"], tmp_path, env=environment | token)
+def test_a_ray_that_wants_a_token_is_named_as_the_cause(engine, tmp_path):
+    without = {name: value for name, value in os.environ.items() if not name.startswith("RAY_AUTH")}
+    done = finished([*RUN, "--backend", engine.address, "--", "true"], tmp_path, env=without)
     assert (done.returncode, b"RAY_AUTH_TOKEN" in done.stderr) == (1, True), done.stderr
+    # A scheduler quotes this in the refusal of a driver, which comes only after 90 s.
+    with temporary_cluster() as own:
+        own.scheduler()
+        backend = [sys.executable, "-m", "isthmus.backend_worker", engine.address, "--scheduler", own.address]
+        wrong = {**os.environ, "RAY_AUTH_TOKEN": "wrong"}
+        assert finished(backend, tmp_path, env=wrong).returncode == 1
+        eventually(lambda: "RAY_AUTH_TOKEN" in own.log("scheduler"), "the report of the backend")

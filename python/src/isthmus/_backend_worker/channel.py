@@ -128,6 +128,7 @@ class SchedulerChannel:
     def tell(self, health: Health, slots: int, resources: Mapping[str, float]) -> None:
         """See `driver.Channel`."""
         if health.is_final:
+            self._explain_end(health.detail)
             raise base.BackendError(health.detail)
         if health.detail and health.detail != self._health.detail:
             _logger.warning("the backend %s is unavailable: %s", self._about["backend"], health.detail)
@@ -199,6 +200,15 @@ class SchedulerChannel:
             # Only in a whole URL does the scheduler find the secrets.
             why = why[: limits.ENGINE_PROBLEM_CHARACTERS_MAX].rsplit(" ", 1)[0]
         self._notice = self._connect({"unavailable": why})
+
+    def _explain_end(self, why: str) -> None:
+        """The tasks that wait for this engine are refused later, and their users may not see this log."""
+        self._explain_absence(why)
+        until = time.monotonic() + limits.ENGINE_FAREWELL_SECONDS
+        while self._notice is not None and time.monotonic() < until:
+            if any(isinstance(event, Ended) for event in self._notice.turn()):
+                return
+            time.sleep(limits.ENGINE_FAREWELL_SECONDS / 100)
 
     def _end_notice(self) -> None:
         if self._notice is not None:

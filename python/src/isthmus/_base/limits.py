@@ -371,6 +371,8 @@ ENGINE_UPLOAD_LOOK_SECONDS: Final = 0.1
 ENGINE_SESSIONS_MAX: Final = 16
 #: The scheduler repeats the reason why an engine is unavailable in the error of each task.
 ENGINE_PROBLEM_CHARACTERS_MAX: Final = 500
+#: How long a backend that gives up tries to tell its scheduler why.
+ENGINE_FAREWELL_SECONDS: Final = 2.0
 #: The delay before a new session, after the scheduler has ended the last one.
 REJOIN_SECONDS: Final = 1.0
 #: How long running calls may continue when the worker drains, as for other workers.

@@ -5,20 +5,23 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
+import re
 import shlex
 import signal
 import sys
 from collections.abc import Iterable, Sequence
 from concurrent.futures import CancelledError
+from concurrent.futures import TimeoutError as NotYet
 from pathlib import Path
 from typing import Any, Final
 
 from isthmus_bridge.drivers import limits, written
-from isthmus_bridge.drivers.program import Program
+from isthmus_bridge.drivers.program import Exchange, Program
 
 from .._code.files import Selection
 from .._code.written import LocalFolder
 from .._command import CommandFailed, command
+from .._owner import engine_of
 from ..client import Client
 from ..errors import ClusterError, IsthmusError, LimitExceeded, ServiceError
 from .options import parse
@@ -94,7 +97,7 @@ def _run(client: Client, options: argparse.Namespace) -> int:
     program = client.options(drives=options.drives).actor(Program, options.program, has_one_output())
     try:
         try:
-            status = relay(program)
+            status = relay(program, _started(client, program))
         except (FileNotFoundError, PermissionError) as error:
             _say(f"{options.program[0]} cannot be started on the driver worker: {error.strerror}")
             return _NOT_STARTED
@@ -108,6 +111,18 @@ def _run(client: Client, options: argparse.Namespace) -> int:
     if status == -signal.SIGINT:
         raise KeyboardInterrupt
     return status if status >= 0 else 128 - status
+
+
+def _started(client: Client, program: Any) -> Exchange:
+    """Wait for the first answer. Until then, Ctrl-C ends this process as usual."""
+    first = program.exchange([], None)
+    while True:
+        with contextlib.suppress(NotYet):
+            answer: Exchange = first.result(limits.LOOK_SECONDS)
+            return answer
+        # The cluster would try its backend again and again, and refuse the driver only after minutes.
+        if found := re.search(r"isthmus\.backend_worker: ([^\n]*)", engine_of(client).link.quote_log()):
+            raise ClusterError(found[1])
 
 
 def _bring_back(batches: Iterable[list[written.Piece]], options: argparse.Namespace) -> None:

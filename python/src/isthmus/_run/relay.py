@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from isthmus_bridge.drivers.limits import PIECE_BYTES
+from isthmus_bridge.drivers.program import Exchange
 
 _PASSED_ON: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 #: A program may ignore Ctrl-C. It is killed when the user has pressed it so often.
@@ -33,10 +34,9 @@ def write(descriptor: int, data: bytes) -> None:
             select.select([], [descriptor], [])
 
 
-def relay(program: Any) -> int:
+def relay(program: Any, first: Exchange) -> int:
     """Wait for the end of the program, and return its status, which is negative for a signal."""
-    # Until the program runs, Ctrl-C ends this process as usual.
-    told = program.exchange([], None).result()
+    told = first
     signals: list[int] = []
     with _collected(signals):
         while True:
@@ -48,7 +48,7 @@ def relay(program: Any) -> int:
                     signals.append(signal.SIGTERM)
                     os.dup2(os.open(os.devnull, os.O_WRONLY), descriptor)
             if told.status is not None:
-                return int(told.status)
+                return told.status
             passed = [signals.pop(0) for _ in range(len(signals))]
             told = program.exchange(passed, _input() if told.wants_input else None).result()
 
