@@ -37,8 +37,9 @@ def _wrap(owner: Any, name: str, wrapper: Callable[..., Any]) -> None:
     setattr(owner, name, functools.wraps(usual)(lambda *args, **how: wrapper(usual, *args, **how)))
 
 
-def adapt() -> None:
-    """Call it once `distributed` has been imported."""
+def adapt(at_start: dict[str, str]) -> None:
+    """Call it once `distributed` has been imported. `at_start` is the environment before the program ran."""
+    dask_parcel.at_start.update(at_start)
     usual = distributed.default_client
     loaded("dask_values", "libraries")[:] = dask_parcel.engine()["libraries"]
     loaded("dask_link", "separate_futures")(current.name())

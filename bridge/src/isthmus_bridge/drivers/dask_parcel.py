@@ -18,10 +18,12 @@ import distributed
 from isthmus_bridge.adapters import DASK
 from isthmus_bridge.backends import dask_sockets
 from isthmus_bridge.drivers import current, limits
-from isthmus_bridge.drivers.of_dask import ENGINE, at_start
+from isthmus_bridge.drivers.dask_values import ENGINE
 
-__all__ = ["Remote", "engine", "loaded", "pack", "plugin"]
+__all__ = ["Remote", "at_start", "engine", "loaded", "pack", "plugin"]
 
+at_start: Final[dict[str, str]] = {}
+"""The variables of this process before the program ran."""
 _SENT: Final = (
     "dask_values", "dask_channel", "dask_graph", "dask_worker", "dask_scheduler", "dask_link",
     "dask_stand_in", "dask_process",

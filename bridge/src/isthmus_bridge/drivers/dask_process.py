@@ -111,7 +111,7 @@ class _Process:
             return getattr(self, name)(*args) if name else None
         except (SystemExit, KeyboardInterrupt):
             # They end a worker of Dask too.
-            os._exit(1)
+            os.kill(os.getpid(), signal.SIGKILL)
         finally:
             with contextlib.suppress(OSError, ValueError):
                 sys.stdout.flush()

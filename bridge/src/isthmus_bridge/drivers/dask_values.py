@@ -17,6 +17,8 @@ from typing import Any, Final
 
 import cloudpickle
 
+ENGINE: Final = "ISTHMUS_DASK"
+"""The variable that describes the engine, as JSON."""
 PRIVATE: Final[dict[str, str]] = {}
 """Private names of Dask, which the driver takes from `adapters`."""
 libraries: Final[list[str]] = []

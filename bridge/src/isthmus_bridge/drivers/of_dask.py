@@ -15,12 +15,8 @@ from typing import Any, Final
 from isthmus_bridge.drivers import current
 from isthmus_bridge.runtime.after_import import after_import
 
-__all__ = ["ENGINE", "at_start", "clean_up", "environment", "install"]
+__all__ = ["clean_up", "environment", "install"]
 
-ENGINE: Final = "ISTHMUS_DASK"
-"""The variable that describes the engine, as JSON."""
-at_start: Final[dict[str, str]] = {}
-"""The variables of this process before the program ran."""
 _KEYS: Final = ("tls_ca_file", "tls_client_cert", "tls_client_key")
 _RULES: Final = ("require_encryption", "tls_ciphers", "tls_min_version", "tls_max_version")
 
@@ -42,23 +38,23 @@ def environment(client: Any) -> dict[str, str]:
         found["sockets"] = dask.config.get(dask_sockets.FOLDER)
     with contextlib.suppress(KeyError):
         found["dashboard"] = client.dashboard_link
-    return {ENGINE: json.dumps(found)}
+    return {dask_values.ENGINE: json.dumps(found)}
 
 
 def install() -> None:
     """See `current.adapter`."""
-    at_start.update(os.environ)
+    at_start = dict(os.environ)
 
     def separate(_: object) -> None:
         from isthmus_bridge.drivers import dask_values
 
-        dask_values.libraries[:] = json.loads(at_start[ENGINE])["libraries"]
+        dask_values.libraries[:] = json.loads(at_start[dask_values.ENGINE])["libraries"]
         dask_values.separate_tokens(current.name())
 
     def adapt(_: object) -> None:
         from isthmus_bridge.drivers import dask_client
 
-        dask_client.adapt()
+        dask_client.adapt(at_start)
 
     after_import("dask", separate)
     after_import("distributed", adapt)
