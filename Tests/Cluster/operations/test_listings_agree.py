@@ -164,7 +164,7 @@ def test_queues(lab: Cluster) -> None:
     assert (row["served_by"], row["trouble"]) == (None, None)
 
     def check() -> None:
-        shown = only(row, "name ready delayed held dead size_bytes consumers")
+        shown = only(row, "name ready delayed held dead size_bytes consumers paused")
         assert view(lab, "queues")["queues"] == [shown]
         assert metric(lab, "isthmus_queue_messages", queue="orders", state="ready") == 1
         assert metric(lab, "isthmus_queue_bytes", queue="orders") == row["size_bytes"]

@@ -26,7 +26,7 @@ WITHOUT_FORM = {
         Client.counter Client.event Client.lock Client.semaphore Client.restart_executors Queue.consume
         ActorPool.status Client.job Client.as_dask_default Message.context NodeInfo.capacity
         TaskFunction.captured TaskFunction.decorated TaskFunction.delayed TaskFunction.importable
-        TaskFunction.merged_options TaskFunction.reduce_by_value""",
+        TaskFunction.merged_options TaskFunction.reduce_by_value Client.find_jobs Client.get_schedule""",
     "it only submits": "*.stream ActorPool.submit Client.actor_pool Client.compute Client.persist",
     "a future is awaited": "Future.* Confirmation.* output show_output Message.ack Message.nack Queue.ack",
     "it is for a library that blocks": "choose_client dask_get Client.dask_get progress",
@@ -36,7 +36,7 @@ SIGNALS = """
     ArgumentsError BadLine BadValue CutInQuotes FileNotShared FunctionError LimitError Misfit NotKept
     NotSerializableError OutcomeError RestoreError StaleNumber TaskCancelled TooLargeError UnknownValueError
     Unwanted Unwatchable WireError Ambiguous TooMuch UnknownCode HostingError PackagesError VersionNeeded
-    Unanswered ChunkTooLarge"""
+    Unanswered ChunkTooLarge EndedError SealedError"""
 DURATION = re.compile(
     r"(^|_)(timeout|deadline|grace|backoff|delay|lease|ttl|staleness|interval|every|keep)(_|$)|^per$"
 )
