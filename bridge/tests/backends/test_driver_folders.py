@@ -63,7 +63,7 @@ def test_each_run_starts_clean_and_its_client_is_told_of_its_files(driving, tmp_
     assert found == {"out.csv": "1\n", "tax.py": "TAX = 25", "tax.py.isthmus-1": "TAX = 192\n"}
     assert driving.submit(written.contents, second.task_id).result(SECONDS)["out.csv"] == b"1\n"
     eventually(lambda: second.task_id in caplog.text, "the warning")
-    assert "has changed 'out.csv', 'tax.py', 'old.txt' only in its copy" in caplog.text
+    assert "has changed 'out.csv', 'tax.py', 'old.txt' only in its temporary folder" in caplog.text
 
 
 @celery_only

@@ -122,16 +122,25 @@ def _task() -> tuple[str, int]:
 def _announce() -> None:
     if tenants.folder:
         run_folder.assign(tenants.folder, *_task())
-    if tenants.current is not None and tenants.current.packages:
+    if tenants.current is not None and tenants.current.packages and not _shares_packages():
         engine = os.environ[current.ENGINE].title()
         _tell(f"{written.NOTICE}has its packages, but the workers of {engine} do not: install them there\n")
+
+
+def _shares_packages() -> bool:
+    """A Dask that the backend has started runs the tasks of a driver with that driver's Python."""
+    if os.environ[current.ENGINE] != "dask":
+        return False
+    from isthmus_bridge.drivers import dask_values
+
+    return bool(json.loads(os.environ[dask_values.ENGINE])["sockets"])
 
 
 def _report_changes() -> None:
     try:
         _tell(written.notice(tenants.folder, _task()[0]) if tenants.folder else "")
     except OSError as error:
-        _tell(f"{written.NOTICE}may have changed files in its copy of working_dir: {error}\n")
+        _tell(f"{written.NOTICE}may have changed files in its temporary folder: {error}\n")
 
 
 def _tell(line: str) -> None:

@@ -93,7 +93,7 @@ def find(task: str) -> str:
             if (root / _SENT).exists():
                 return str(root)
     raise FileNotFoundError(
-        f"{socket.gethostname()} has no files of the task {task}: it was no driver with a working_dir, it "
+        f"{socket.gethostname()} has no files of the task {task}: it was no driver with a folder, it "
         "has run on another machine, or its files have been removed"
     )
 

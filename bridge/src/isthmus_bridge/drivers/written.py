@@ -34,7 +34,7 @@ def notice(root: str, task: str) -> str:
     shown = ", ".join(map(repr, names[: limits.NAMED_FILES_MAX]))
     more = f" and {len(names) - limits.NAMED_FILES_MAX} more" * (len(names) > limits.NAMED_FILES_MAX)
     return (
-        f"{NOTICE}has changed {shown}{more} only in its copy of working_dir, {root}/{WORKING} on "
+        f"{NOTICE}has changed {shown}{more} only in its temporary folder, {root}/{WORKING} on "
         f"{socket.gethostname()}. Within a day, isthmus.fetch_files gets the files of this task, {task}\n"
     )
 

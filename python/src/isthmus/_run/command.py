@@ -84,8 +84,10 @@ def _remarks(selection: Selection, options: argparse.Namespace) -> Iterable[str]
         yield f"hidden files are not sent: {_listed(selection.hidden)}. Name them with --include or --exclude"
     for pattern in selection.unused():
         yield f"--include {pattern} matches nothing in a folder that is sent"
-    if options.package:
-        yield f"only the program gets --package, and not the workers of {options.drives.title()}"
+    starts_dask = not options.connect and [*options.backend, options.drives][0].partition("?")[0] == "dask"
+    if options.package and not starts_dask:
+        but = ", unless Isthmus has started them" * (options.drives == "dask")
+        yield f"the workers of {options.drives.title()} do not get --package{but}"
 
 
 def _listed(names: Sequence[object]) -> str:
