@@ -138,7 +138,9 @@ package struct CommandExecutor {
             throw .notStarted("\(invocation.program) cannot be run on \(hostName()): \(error)")
         }
         switch ending {
-        case .stopped(let reason): return .stopped(reason)
+        case .stopped(let reason):
+            keepAsOutput(output)
+            return .stopped(reason)
         case .tooMuchOutput: throw .tooMuchOutput(invocation.program)
         case .exited(let status):
             // A shell reports a signal as 128 and its number.
@@ -150,6 +152,7 @@ package struct CommandExecutor {
             }
             driverExited?(invocation.program, status.number)
             if invocation.checksStatus, status != .code(0) {
+                keepAsOutput(output)
                 throw .failed(invocation.program, status, errors: errors)
             }
             func stream(_ name: String, _ bytes: [UInt8]) -> NeutralPair {
@@ -160,6 +163,11 @@ package struct CommandExecutor {
             let code = NeutralPair(.string("returncode"), NeutralValue(status.number))
             return .value(.map([code, stream("stdout", output), stream("stderr", errors)]))
         }
+    }
+
+    /// Without a value, this alone shows what the program has printed. That of a driver is there already.
+    private func keepAsOutput(_ printed: [UInt8]) {
+        if driverExited == nil, !printed.isEmpty { StandardStream.output.write(printed) }
     }
 
     private func finish(_ value: NeutralValue) throws(CommandProblem) {

@@ -132,6 +132,34 @@ def test_failed_and_delayed_jobs_take_new_code(shared, client, tmp_path):
     assert [job.result(SECONDS) for job in (failed, delayed)] == [5, 5]
 
 
+def test_a_request_for_many_skips_what_it_could_spoil(shared, client):
+    class Order:
+        pass
+
+    def echo(word):
+        return isthmus.command("sh", "-c", f"echo {word}; exit 1")
+
+    once, other = client.enqueue(echo("a"), idempotent=False), client.enqueue(echo("b"))
+    by_value = client.enqueue(len, Order())
+    with shared.client(env={"DATABASE": "shop"}) as configured:
+        with_env = client.job(configured.enqueue(len, 1).id)
+    ended(once, other, by_value, with_env)
+    assert other.details().stdout == "b\n"
+    assert client.find_jobs().update(echo("a")).changed == 1
+    assert client.find_jobs(function="len").update(len).changed == 0
+    for job, words in ((by_value, "class or function of the old script"), (with_env, "sends none")):
+        with pytest.raises(isthmus.ServiceError, match=words):
+            job.update(len)
+    commands = client.find_jobs(function="sh")
+    changes = commands.retry()
+    assert (changes.changed, "not idempotent" in str(changes.skipped), once.status().attempt) == (1, True, 1)
+    ended(other)
+    assert commands.retry(force=True).changed == 2
+    assert not client.find_jobs(function="absent")
+    with pytest.raises(ValueError, match="since is a duration"):
+        client.find_jobs(since=time.time())
+
+
 def test_a_pause_also_holds_the_retries_of_a_job(client, tmp_path):
     invoices = client.find_jobs(function=job_tasks.invoice)
     job = client.enqueue(job_tasks.invoice, tmp_path, 1, retries=1_000, backoff=0.05, backoff_max=0.05)
@@ -215,11 +243,11 @@ def test_the_command_lists_explains_and_retries(shared, client, tmp_path):
     ended(*made)
     chosen = ("--state", "failed", "--function", "job_tasks:invoice", "--since", "12h")
     assert [line.split()[0] for line in jobs(*chosen).splitlines()[1:]] == [job.id for job in made[::-1]]
-    page = jobs(*chosen, "--limit", "2").split("--page ")[1].split(",")[0]
-    assert [line.split()[0] for line in jobs(*chosen, "--page", page).splitlines()[1:]] == [made[0].id]
+    page = jobs(*chosen, "--limit", "2").split("--before ")[1].split(",")[0]
+    assert [line.split()[0] for line in jobs(*chosen, "--before", page).splitlines()[1:]] == [made[0].id]
     assert jobs("--by-error").splitlines()[1].split()[:2] == ["3", "job_tasks:invoice"]
     assert str(tmp_path) not in jobs() + jobs("show", made[0].id, "--json")
-    assert all(text in jobs("--arguments") for text in (f"{tmp_path!r}, 12"[-20:], "later"))
+    assert all(text in jobs("--arguments") for text in (f"{tmp_path!r}, 12"[-20:], "echo", "later"))
     assert "attempt 1 at" in shared.verb("explain", made[0].id).stdout
     assert "is scheduled" in shared.verb("explain", delayed.id).stdout
     assert shared.verb("output", made[0].id).stdout == "attempt 1\n"

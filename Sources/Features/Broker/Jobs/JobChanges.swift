@@ -17,10 +17,11 @@ extension Jobs {
     }
 
     func change(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        let own = ["cancel_many": ["running"], "update": ["definition"]][call.verb] ?? []
+        let own = ["cancel_many": ["running"], "update": ["definition"], "retry": ["force"]][call.verb] ?? []
         let arguments = try call.arguments(among: JobFilter.argumentNames + ["after", "until"] + own)
         let (filter, isOne) = (try JobFilter(arguments, now: host.now), call.name != Self.many)
         let stops = try arguments.flag("running") ?? true
+        let isForced = try arguments.flag("force") == true || isOne
         // Jobs that are enqueued meanwhile are left alone.
         let until = try arguments.number("until", in: 0...Int64.max - 1) ?? state.lastNumber
         var (rest, code) = (ArraySlice<EnqueuedJob>(), JobDefinition?.none)
@@ -45,9 +46,11 @@ extension Jobs {
             let verdict =
                 if let code {
                     isOne || filter.function != nil || job.path == code.path
-                        ? update(job, to: code, host) : Verdict.passed
+                        ? update(job, to: code, isNamed: isOne, host) : Verdict.passed
                 } else if call.verb == "retry" {
-                    retry(job, evenIfCancelled: isOne || filter.state != nil, for: call, host)
+                    retry(
+                        job, evenIfCancelled: isOne || filter.state != nil, isForced: isForced, for: call,
+                        host)
                 } else if call.verb == "delete" {
                     delete(job, host)
                 } else {
@@ -64,13 +67,19 @@ extension Jobs {
         host.finish(call, reply, recording: nil)
     }
 
-    private func retry(_ job: EnqueuedJob, evenIfCancelled: Bool, for call: Call, _ host: ServiceHost)
+    private func retry(
+        _ job: EnqueuedJob, evenIfCancelled: Bool, isForced: Bool, for call: Call, _ host: ServiceHost
+    )
         -> Verdict
     {
         guard job.end?.state == .failed || job.end?.state == .cancelled && evenIfCancelled else {
             return .passed
         }
         guard let arguments = job.arguments else { return .skipped(why: Self.lackOfArguments) }
+        guard isForced || !job.hasBegun || job.definition?.isIdempotent == true else {
+            return .skipped(
+                why: "it is not idempotent, and may have done its work; name its id, or force the retry")
+        }
         guard state.keys[job.key] == nil else { return .skipped(why: "an unfinished job has the same key") }
         guard host.hasRoom(for: arguments.bytes.count + Limits.serviceRowBytes) else {
             return .skipped(why: "unfinished work fills --broker-memory; try again when it is done")
@@ -98,14 +107,16 @@ extension Jobs {
     }
 
     /// The job keeps its arguments and options.
-    private func update(_ job: EnqueuedJob, to code: JobDefinition, _ host: ServiceHost) -> Verdict {
+    private func update(_ job: EnqueuedJob, to code: JobDefinition, isNamed: Bool, _ host: ServiceHost)
+        -> Verdict
+    {
         guard job.end?.state != .succeeded else { return .passed }
         guard let old = job.definition?.template else { return .skipped(why: Self.lackOfArguments) }
         guard job.end != nil || job.task == nil else {
             return .skipped(why: "it runs, or its task waits for a slot")
         }
-        guard old.kind == code.template.kind else {
-            return .skipped(why: "its arguments are encoded for another kind of function")
+        if let why = Self.whyNot(give: code.template, to: job, insteadOf: old, isNamed: isNamed) {
+            return .skipped(why: why)
         }
         let digest = old.options.reduce(UInt64(0xcbf2_9ce4_8422_2325)) {
             ($0 ^ UInt64($1)) &* 0x100_0000_01b3
@@ -119,6 +130,33 @@ extension Jobs {
         }
         host.record(Change("update", job.id, texts: [name]), of: self)
         return .changed
+    }
+
+    /// The modules that make the classes and functions which a pickle has by value.
+    private static let makersOfCode = ["isthmus_bridge.classes", "isthmus_bridge.namespaces"].map {
+        Array($0.utf8)
+    }
+
+    private static func whyNot(give new: Job, to job: EnqueuedJob, insteadOf old: Job, isNamed: Bool)
+        -> String?
+    {
+        guard old.kind == new.kind else { return "its arguments are encoded for another kind of function" }
+        if old.code != nil, new.code == nil {
+            return "it has files, packages or variables of its client, and this client sends none"
+        }
+        if let arguments = job.arguments, arguments.codec == .pickle,
+            makersOfCode.contains(where: { arguments.bytes.firstRange(of: $0) != nil })
+        {
+            return "its arguments contain a class or function of the old script; enqueue them anew"
+        }
+        if isNamed { return nil }
+        // Different command lines have the name of their program, and all lambdas of a scope have one name.
+        let isVague = new.kind == .command || new.function.hasSuffix("<lambda>")
+        let names = [old, new].map { $0.function.split(separator: ":").last }
+        guard names[0] == names[1], !isVague || old.digest == new.digest else {
+            return "its function or command line may be another one; update it by its id"
+        }
+        return nil
     }
 
     /// Answers whether that has changed anything.

@@ -36,6 +36,9 @@ final class JobDefinition: Waiting {
         super.init(number: .max)
     }
 
+    /// Options that cannot be read were refused with the definition.
+    private(set) lazy var isIdempotent = (try? template.optionFields())?["idempotent"]?.flag ?? true
+
     var runs: Int { sessions.reduce(0) { $0 + $1.runs.count } }
 
     /// The scheduler shares its slots among sessions, so a client does not join another one's backlog.

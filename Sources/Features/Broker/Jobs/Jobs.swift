@@ -65,7 +65,11 @@ final class Jobs: TaskFollower {
             try call.arguments(among: call.verb == "cancel" ? ["running"] : []).flag("running") ?? true
         if call.verb == "status" { return host.answer(call, describe(job, host)) }
         if call.verb == "arguments" {
-            return host.answer(call, describe(job, host), values: job.arguments.map { [$0] } ?? [])
+            // The definition of a command has the beginning of its command line.
+            let command = job.definition.flatMap {
+                $0.template.kind == .command ? $0.template.definition : nil
+            }
+            return host.answer(call, describe(job, host), values: [job.arguments, command].compactMap { $0 })
         }
         // The answer to `cancel` is true if the job has not begun and never will, which only the end of its
         // task can show.
@@ -129,8 +133,9 @@ final class Jobs: TaskFollower {
         guard host.hasRoom(for: count + 2 * Limits.serviceRowBytes) else {
             throw ServiceFailure(
                 .limit,
-                "the services have no room for another job; \(state.jobs.count) jobs take \(bytes) of their "
-                    + "\(host.bytes) bytes. Cancel or delete some (`isthmus jobs`), or raise --broker-memory")
+                "the services have no room for another job; \(state.jobs.count) jobs take \(bytes) bytes, of "
+                    + "which failed ones \(state.accounts.failedBytes), and --broker-memory is "
+                    + "\(host.bytesMax). Cancel or delete some (`isthmus jobs`), or raise it")
         }
     }
 

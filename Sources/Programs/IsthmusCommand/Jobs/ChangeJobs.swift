@@ -49,6 +49,9 @@ struct ChosenJobs: ParsableArguments {
         } else {
             try Screen.show("\(done) \(Pretty.count(changed, "job"))\n")
         }
+        if changed == 0, skipped.isEmpty, !json, filter.function != nil {
+            try Screen.show("`isthmus jobs` lists the names of the functions that have jobs\n")
+        }
         let lines = skipped.sorted { $0.key < $1.key }.map { "skipped \(Pretty.count($1, "job")): \($0)" }
         if !lines.isEmpty { throw CommandFailure(lines.joined(separator: "; ")) }
     }
@@ -62,8 +65,9 @@ struct RetryJobs: AsyncParsableCommand {
             "A cancelled job is retried only by its id, or with --state cancelled. Others stay as they are.")
 
     @OptionGroup var chosen: ChosenJobs
+    @Flag(help: "Also retry jobs that are not idempotent, and may have done their work.") var force = false
 
-    func run() async throws { try await chosen.change("retry", done: "retried") }
+    func run() async throws { try await chosen.change("retry", ["force": .bool(force)], done: "retried") }
 }
 
 /// `isthmus jobs cancel`

@@ -14,9 +14,11 @@ struct ListJobs: AsyncParsableCommand {
     var byError = false
     @Flag(help: "Show their arguments too. This needs a client's access, and a worker for pickled ones.")
     var arguments = false
-    @Option(help: ArgumentHelp("The most jobs to list.", valueName: "count")) var limit = 100
-    @Option(help: ArgumentHelp("Go on with the page that the last one has named.", valueName: "number"))
-    var page: Int64?
+    @Option(help: ArgumentHelp("The most jobs to list.", valueName: "count")) var limit = 30
+    @Option(
+        help: ArgumentHelp(
+            "Go on where a listing has ended, with the number that it names.", valueName: "number"))
+    var before: Int64?
     @Flag(help: "Print JSON.") var json = false
     @OptionGroup var cluster: ControlOptions
     @OptionGroup var connection: ClientOptions
@@ -27,9 +29,9 @@ struct ListJobs: AsyncParsableCommand {
 
     func validate() throws {
         if limit < 1 { throw ValidationError("--limit \(limit): give a number of at least 1") }
-        if byError, arguments || page != nil || (filter.state ?? .failed) != .failed {
+        if byError, arguments || before != nil || (filter.state ?? .failed) != .failed {
             throw ValidationError(
-                "--by-error counts all failed jobs: leave out --arguments, --page and --state")
+                "--by-error counts all failed jobs: leave out --arguments, --before and --state")
         }
     }
 
@@ -41,7 +43,7 @@ struct ListJobs: AsyncParsableCommand {
     private func scan(_ filter: JobFilterOptions, most: Int, _ take: (ServiceRow) -> Void) async throws
         -> Int64?
     {
-        var (before, count) = (page, 0)
+        var (before, count) = (self.before, 0)
         repeat {
             let own: [String: NeutralValue?] = [
                 "limit": NeutralValue(min(most - count, Self.rowsPerCall)),
@@ -80,9 +82,9 @@ struct ListJobs: AsyncParsableCommand {
             if arguments { cells.append(Self.shortened(calls[place].text)) }
             table.add(cells + [Self.shortened(job["error"])])
         }
-        let tables = filter.isEmpty && page == nil ? [Self.table(of: all), table] : [table]
+        let tables = filter.isEmpty && before == nil ? [Self.table(of: all), table] : [table]
         try Table.show(tables, or: filter.isEmpty ? "there is no job" : "no job passes the filter")
-        if let next { try Screen.show("\nthere may be more: add --page \(next), or raise --limit\n") }
+        if let next { try Screen.show("\nthere may be more: add --before \(next), or raise --limit\n") }
     }
 
     private static func table(of functions: [ServiceRow]) -> Table {

@@ -48,7 +48,12 @@ struct Queues: AsyncParsableCommand {
 
     func run() async throws {
         if let name, pause || resume {
-            return try await cluster.setPaused(pause, "queues", name, noun: "the queue", json: json)
+            try await cluster.setPaused(pause, "queues", name, noun: "the queue", json: json)
+            guard pause, !json, let queue = try await cluster.list("queues", name).first else { return }
+            if queue["served_by"].isEmpty, queue["consumers"] == "0", queue["bytes"] == "0" {
+                try Screen.show("nobody uses it now; `isthmus queues` lists the queues\n")
+            }
+            return
         }
         guard let name, peek != nil || purge || refill else { return try await watch.repeating(list) }
         if peek != nil { return try await watch.repeating { try await showMessages(of: name) } }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any
 
 from .._base.threaded import awaitable
@@ -18,6 +19,8 @@ from .steps import run
 #: In the place of an id, it stands for all jobs that pass the filter.
 _MANY = "*"
 _PAGE = 1_000
+#: A larger number is most likely a timestamp, with which all jobs would be selected.
+_SINCE_SECONDS_MAX = 10 * 366 * 86_400
 
 
 class JobSelection:
@@ -49,6 +52,8 @@ class JobSelection:
             given["since"] = (since - EPOCH) // timedelta(microseconds=1)
         elif since is not None:
             given["within_us"] = microseconds("since", since)
+            if given["within_us"] > _SINCE_SECONDS_MAX * 10**6:
+                raise ValueError(f"since is a duration of at most ten years, or a datetime, not {since!r}")
         self._client, self._filter = client, {name: one for name, one in given.items() if one is not None}
 
     def __iter__(self) -> Iterator[JobStatus]:
@@ -57,6 +62,9 @@ class JobSelection:
             yield from page
             last = page[-1]
         yield from page
+
+    def __bool__(self) -> bool:
+        return bool(self.list(1))
 
     def __repr__(self) -> str:
         return f"<JobSelection {self._filter}>"
@@ -78,12 +86,13 @@ class JobSelection:
             if (before := page["next"]) is None or len(found) == limit:
                 return found
 
-    def retry(self) -> JobChanges:
+    def retry(self, *, force: bool = False) -> JobChanges:
         """Run the failed jobs again, with all their retries.
 
-        Cancelled jobs are included only if the selection names that state.
+        Cancelled jobs are included only if the selection names that state. Jobs with `idempotent=False` that
+        have begun are skipped, unless `force` is true.
         """
-        return run(change(self._client, "retry", _MANY, self._filter))
+        return run(change(self._client, "retry", _MANY, {**self._filter, "force": force}))
 
     def cancel(self, *, running: bool = True) -> JobChanges:
         """Cancel the unfinished jobs. If `running` is false, those that have begun go on."""
@@ -98,6 +107,8 @@ class JobSelection:
 
         They keep their arguments and options. If the selection names no function, it means this one.
         """
+        if isinstance(fn, partial):
+            raise TypeError("partials of one function cannot be told apart: call update on each Job")
         return run(job_definitions.update(self._client, fn, _MANY, self._filter))
 
     def pause(self) -> bool:

@@ -63,7 +63,7 @@ extension ClusterJob {
     /// - Parameter type: is decoded from a map: `args` is the list of the positional arguments, and `kwargs`
     ///   has the keywords.
     public func arguments<Value: Decodable & Sendable>(as type: Value.Type) async throws -> Value {
-        let stored = try await storedArguments()
+        let (stored, _) = try await storedArguments()
         guard stored.codec == .neutral else {
             return try await client.submit(.python(Self.reader + ":read"), Data(stored.bytes), as: type).value
         }
@@ -76,8 +76,13 @@ extension ClusterJob {
 
     /// For `isthmus jobs`: a neutral map as in `arguments(as:)`, or a text if they are pickled.
     package func shownArguments(within timeout: Duration) async throws -> NeutralValue {
-        let stored = try await storedArguments()
-        guard stored.codec != .neutral else { return try Self.call(in: stored) }
+        let (stored, command) = try await storedArguments()
+        if stored.codec == .neutral {
+            let call = try Self.call(in: stored)
+            guard let command, case .map(let pairs) = call else { return call }
+            let words = try NeutralValue(decoding: command.bytes)["argv"] ?? .null
+            return .map([NeutralPair(.string("command"), words)] + pairs)
+        }
         let task = try await client.submit(
             .python(Self.reader + ":describe"), Data(stored.bytes), as: String.self,
             options: TaskOptions(deadline: timeout))
@@ -86,14 +91,15 @@ extension ClusterJob {
 
     private static var reader: String { "isthmus_bridge.values.stored_arguments" }
 
-    private func storedArguments() async throws -> EncodedValue {
-        guard let stored = try await found(endpoint.call("arguments")).values.first else {
+    private func storedArguments() async throws -> (call: EncodedValue, command: EncodedValue?) {
+        let values = try await found(endpoint.call("arguments")).values
+        guard let stored = values.first else {
             throw ServiceError(
                 .invalid,
                 "the arguments of the job \(id) are not kept: it has succeeded, or ended before 0.4.0"
             )
         }
-        return stored
+        return (stored, values.dropFirst().first)
     }
 
     private static func call(in stored: EncodedValue) throws(NeutralError) -> NeutralValue {

@@ -74,7 +74,11 @@ public struct JobSelection: Sendable {
 
     /// Runs the failed jobs again, with all their retries. Cancelled ones are included only if the selection
     /// names that state.
-    @discardableResult public func retry() async throws -> JobChanges { try await change("retry") }
+    ///
+    /// - Parameter force: whether to retry jobs too that are not idempotent, and have begun.
+    @discardableResult public func retry(force: Bool = false) async throws -> JobChanges {
+        try await change("retry", ["force": .bool(force)])
+    }
 
     /// Cancels the unfinished jobs. If `running` is false, those that have begun go on.
     @discardableResult public func cancel(running: Bool = true) async throws -> JobChanges {
