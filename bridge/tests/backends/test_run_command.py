@@ -144,13 +144,19 @@ def test_a_wrong_command_line_says_what_to_do(arguments, words, capsys):
 
 
 @pytest.mark.full
-def test_the_executable_starts_an_engine_for_the_program(tmp_path):
+def test_the_executable_starts_an_engine_and_passes_on_ctrl_c(tmp_path):
     script = (
-        "import distributed; open('sum', 'w').write(str(distributed.Client().submit(sum, [1, 2]).result()))"
+        "import distributed, pathlib, time\n"
+        "client = distributed.Client()\n"
+        f"try: print('ready'); time.sleep({2 * SECONDS})\n"
+        "finally: pathlib.Path('sum').write_text(str(client.submit(sum, [1, 2]).result()))"
     )
     options = ["--python", sys.executable, "--backend", "dask?slots=1", "--env", "A=1", "--env", "B=2"]
-    done = finished([BINARY, "run", *options, "--", "python", "-c", script, "--python"], tmp_path)
-    assert (done.returncode, Path(tmp_path, "sum").exists()) == (0, True), done.stderr
+    with started([BINARY, "run", *options, "--", "python", "-c", script, "--python"], tmp_path) as process:
+        assert process.stdout.readline() == b"ready\n", process.stderr.read()
+        process.send_signal(signal.SIGINT)
+        errors = process.communicate(timeout=SECONDS)[1]
+    assert process.returncode == -signal.SIGINT, errors
     assert Path(tmp_path, "sum").read_text() == "3"
 
 

@@ -34,6 +34,8 @@ _NO_CLUSTER: Final = 3
 
 def main(arguments: Sequence[str]) -> int:
     """Returns the exit status."""
+    # The Swift program starts this Python from a thread that blocks all signals.
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
     options = parse(arguments)
     # Workers of an embedded cluster get this path, where `python -m` has put the original of their folder.
     sys.path[:] = [one for one in sys.path if one != os.getcwd()]
