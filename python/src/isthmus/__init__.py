@@ -78,7 +78,7 @@ if TYPE_CHECKING:
     from ._actors.serving import UNORDERED, PoolStatus, Serving
     from ._cache.cache import Cache
     from ._code.stale import StaleCodeWarning
-    from ._code.written import fetch_files
+    from ._code.written import fetch_files, fetch_files_async
     from ._command import Command, CommandFailed, CommandResult, command
     from ._completion_async import as_completed_async, wait_async
     from ._services.confirmation import Confirmation
@@ -196,6 +196,7 @@ __all__ = [
     "current",
     "dask_get",
     "fetch_files",
+    "fetch_files_async",
     "get_client",
     "get_devices",
     "get_task",
@@ -262,6 +263,7 @@ _OF_PARTS = {
     "as_completed_async": "_completion_async",
     "command": "_command",
     "fetch_files": "_code.written",
+    "fetch_files_async": "_code.written",
     "wait_async": "_completion_async",
 }
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, cast
 from isthmus_bridge.drivers import run_folder, written
 from isthmus_bridge.shipping.folders import check_names
 
+from .._base.threaded import ThreadedCall
 from .._owner import AnyView, client_and_options
 from ..future import Future
 
@@ -48,6 +49,13 @@ def fetch_files(view: AnyView, task: Future[Any] | str, folder: str | os.PathLik
     for problem in local.problems:
         warnings.warn(problem, RuntimeWarning, stacklevel=2)
     return local.written
+
+
+async def fetch_files_async(
+    view: AnyView, task: Future[Any] | str, folder: str | os.PathLike[str]
+) -> list[Path]:
+    """Like `fetch_files`, without blocking the event loop."""
+    return await ThreadedCall(lambda: fetch_files(view, task, folder)).result(stops=True)
 
 
 class LocalFolder:
