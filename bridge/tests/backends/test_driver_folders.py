@@ -1,5 +1,6 @@
 """A driver gives what its program gives in a clean copy of its folder, also in the second run."""
 
+import asyncio
 import fcntl
 import json
 import os
@@ -64,6 +65,15 @@ def test_each_run_starts_clean_and_its_client_is_told_of_its_files(driving, tmp_
     assert driving.submit(written.contents, second.task_id).result(SECONDS)["out.csv"] == b"1\n"
     eventually(lambda: second.task_id in caplog.text, "the warning")
     assert "has changed 'out.csv', 'tax.py', 'old.txt' only in its temporary folder" in caplog.text
+
+
+@celery_only
+def test_private_files_stay_private_and_those_beside_the_folder_are_named(driving, tmp_path):
+    script = "import os; os.mkdir('../results'); os.open(os.environ['PWD'] + '/token', os.O_CREAT, 0o600)"
+    future = driving.submit(isthmus.command("python", "-c", script))
+    with pytest.warns(RuntimeWarning, match=r"\.\./results was not brought back"):
+        assert asyncio.run(isthmus.fetch_files_async(driving, future, tmp_path)) == [tmp_path / "token"]
+    assert (tmp_path / "token").stat().st_mode & 0o777 == 0o600
 
 
 @celery_only

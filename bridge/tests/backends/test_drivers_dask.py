@@ -409,3 +409,32 @@ def test_workers_that_do_not_see_the_folder_get_a_copy_and_say_what_is_written_t
         done = client.options(drives="dask").submit(script).result(4 * SECONDS)
     assert done.stdout.endswith("'7', [])\n['north', '7']\nEUR\n7\n 76.0\n")
     assert "a task writes rate.txt to its worker's copy" in done.stderr
+
+
+def test_a_function_of_a_library_reads_the_files_and_variables_of_its_own_run(bring, tmp_path):
+    def read(name):
+        import dask.bag
+
+        client = distributed.Client()
+        collections = (
+            dask.bag.from_sequence(["WHO"]).map(os.getenv),
+            dask.bag.from_sequence(["in.txt"]).map(os.stat).map(lambda status: status.st_size),
+            dask.delayed(os.path.getsize, pure=True)("in.txt"),
+        )
+        held = client.persist(collections)
+        client.publish_dataset(held, name=name)
+        return [one.compute() for one in held], dask.base.tokenize(1, "data")
+
+    def forget(*names):
+        client = distributed.Client()
+        for name in names:
+            client.unpublish_dataset(name)
+
+    found = []
+    for who in ("a", "bb"):
+        (tmp_path / "in.txt").write_text(who)
+        driving = bring(working_dir=tmp_path, env={"WHO": who})
+        found.append(driving.submit(read, who).result(SECONDS))
+    driving.submit(forget, "a", "bb").result(SECONDS)
+    token = dask.base.tokenize(1, "data")
+    assert found == [([["a"], [1], 1], token), ([["bb"], [2], 2], token)]

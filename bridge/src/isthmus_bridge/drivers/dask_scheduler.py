@@ -90,10 +90,14 @@ class _Plugin(distributed.SchedulerPlugin):  # type: ignore[misc]
                 # The backend's own cluster allows no failure, because Isthmus repeats its calls.
                 scheduler.tasks[key].suspicious = -dask.config.get("distributed.scheduler.allowed-failures")
         if client in self.clients and not self._has_warned:
-            runs = {_mark(scheduler.tasks[key]).partition("-")[0] for key in tasks}
-            if runs - {"", self.mark.partition("-")[0]}:
+            own = {"", self.mark.partition("-")[0]}
+            if shared := [key for key in tasks if _mark(scheduler.tasks[key]).partition("-")[0] not in own]:
                 self._has_warned = True
-                self._write(2, "isthmus: Dask reuses results that another driver has under the same keys\n")
+                self._write(
+                    2,
+                    f"isthmus: Dask reuses results that another driver has under the same keys, such as "
+                    f"{shared[0]!r}. Unless that is intended, let Dask choose the keys\n",
+                )
 
     def log_event(self, topic: str, msg: Any) -> None:
         if topic == MARK and msg[0] == self.mark:

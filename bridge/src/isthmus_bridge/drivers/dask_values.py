@@ -158,9 +158,10 @@ def by_value(value: Any) -> Sealed:
 
 
 def separate_tokens(run: str) -> None:
-    """Give collections that contain the program's own code keys that no other run has.
+    """Give collections that contain a function, or the program's own objects, keys that no other run has.
 
-    A key has only the name of such a function, so Dask would answer with the result of another version.
+    A key has only the name of a function. That may have another version, and even one of a library may read
+    a file or a variable of its run.
     """
     import dask.base
 
@@ -168,6 +169,8 @@ def separate_tokens(run: str) -> None:
     usual = normalize_token.dispatch(object)
 
     def normalize(value: Any) -> Any:
+        if callable(value):
+            return usual(value), run
         pickler = Pickler(io.BytesIO(), [])
         # Dask decides what becomes of a value that cannot be pickled.
         with contextlib.suppress(Exception):
@@ -175,3 +178,5 @@ def separate_tokens(run: str) -> None:
         return (usual(value), run) if "__main__" in pickler.named or pickler.own_modules() else usual(value)
 
     normalize_token.register((object, type, types.FunctionType), normalize)
+    of_builtin = normalize_token.dispatch(types.BuiltinFunctionType)
+    normalize_token.register(types.BuiltinFunctionType, lambda value: (of_builtin(value), run))

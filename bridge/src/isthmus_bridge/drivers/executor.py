@@ -165,6 +165,8 @@ def _prepare_environment(notes_file: Path) -> None:
         variables = tuple(name for name in tenant.env if not name.startswith("ISTHMUS_"))
         shipped = current.Shipped(working_dir, modules, variables)
     os.environ.update({current.NOTES: str(notes_file), current.SHIPPED: json.dumps(shipped)})
+    # As a shell does when it changes the folder.
+    os.environ["PWD"] = os.getcwd()
     # Through a pipe, Python would keep a script's output until its end.
     os.environ.setdefault("PYTHONUNBUFFERED", "1")
     for name, folder in (("PATH", os.path.dirname(sys.executable)), ("PYTHONPATH", current.STARTUP)):

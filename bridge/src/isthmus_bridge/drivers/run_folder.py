@@ -21,12 +21,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from isthmus_bridge.drivers import limits
 from isthmus_bridge.shipping import folders
-from isthmus_bridge.shipping.modules import EMPTY, WORKING
+from isthmus_bridge.shipping.modules import EMPTY, MODULES, WORKING
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-__all__ = ["Changes", "assign", "changes", "create", "digest_of", "find", "give_up", "sent"]
+__all__ = ["Changes", "assign", "changes", "create", "digest_of", "find", "give_up", "outside", "sent"]
 
 _PREFIX: Final = "run-"
 _SENT: Final = "sent.json"
@@ -143,6 +143,12 @@ def changes(root: str) -> Changes:
     return Changes(sorted(written), sorted(name for name, (digest, _) in listed.items() if digest))
 
 
+def outside(root: str) -> list[str]:
+    """What the program has made beside its folder, through `..`. It has no place at the client."""
+    own = {WORKING, MODULES, _SENT, _IDLE, _FETCHED}
+    return sorted(name for name in os.listdir(root) if name not in own and not name.startswith("task-"))
+
+
 def _leaves(top: Path) -> Iterator[Path]:
     for folder, inner, names in os.walk(top):
         if not inner and not names:
@@ -192,7 +198,7 @@ def _idle_since(root: Path) -> tuple[float, int | None]:
     """With the size of the folder, if it has changes."""
     mark = root / _IDLE
     if not mark.exists():
-        is_changed = (root / _SENT).exists() and any(changes(str(root)))
+        is_changed = (root / _SENT).exists() and any((*changes(str(root)), outside(str(root))))
         mark.write_text(str(sum(one.lstat().st_size for one in _leaves(root))) if is_changed else "")
     text = mark.read_text()
     return mark.stat().st_mtime, int(text) if text else None

@@ -19,16 +19,19 @@ __all__ = ["NOTICE", "Piece", "batches", "contents", "notice", "of_task"]
 NOTICE: Final = "isthmus: this driver "
 """Begins a line of standard error that clients show even if they do not forward output."""
 
-Piece = tuple[Literal["part", "file", "program", "folder", "other", "removed", "emptied"], str, str, bytes]
+Kind = Literal["part", "private", "file", "program", "folder", "other", "outside", "removed", "emptied"]
+Piece = tuple[Kind, str, str, bytes]
 """The kind, the name, the digest of what the client has sent under that name, and content.
 
-A "file" or "program" ends the content that parts have begun. "emptied" is a folder that was removed.
+A "file" or "program" ends the content that parts have begun. "private" comes before that of a file which only
+its owner may read. "emptied" is a folder that was removed. The content of "outside" says where that is.
 """
 
 
 def notice(root: str, task: str) -> str:
     """A line about the changes; empty if there are none."""
     names = [name for some in run_folder.changes(root) for name in some]
+    names += [f"../{name}" for name in run_folder.outside(root)]
     if not names:
         return ""
     shown = ", ".join(map(repr, names[: limits.NAMED_FILES_MAX]))
@@ -68,6 +71,8 @@ def batches(root: str) -> Iterator[list[Piece]]:
 
 def _pieces(root: str) -> Iterator[Piece]:
     (written, removed), sent, working = run_folder.changes(root), run_folder.sent(root), Path(root, WORKING)
+    for name in run_folder.outside(root):
+        yield "outside", name, "", os.fsencode(f"{root}/{name} on {socket.gethostname()}")
     # These come first, because a folder may have taken the name of a file.
     for name in removed:
         yield "removed", name, sent[name], b""
@@ -81,6 +86,8 @@ def _pieces(root: str) -> Iterator[Piece]:
             continue
         with path.open("rb") as file:
             status = os.fstat(file.fileno())
+            if not status.st_mode & (stat.S_IRGRP | stat.S_IROTH):
+                yield "private", name, "", b""
             # Something that was deployed may still append to it.
             for _ in range(status.st_size // limits.PIECE_BYTES):
                 yield "part", name, "", file.read(limits.PIECE_BYTES)

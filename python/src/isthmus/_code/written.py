@@ -40,7 +40,8 @@ def fetch_files(view: AnyView, task: Future[Any] | str, folder: str | os.PathLik
     if client_and_options(view)[1].drives is None:
         raise ValueError('fetch_files needs the engine of the driver: pass client.options(drives="ray")')
     if isinstance(task, Future):
-        _ = task.outcome
+        # It waits for the end, and raises nothing if the driver has failed.
+        _ = task.output
         task = task.task_id
     if not isinstance(task, str):
         raise TypeError(f"task is the future of a driver or the id of its task, not {task!r}")
@@ -67,6 +68,8 @@ class LocalFolder:
         self.removed: list[Path] = []
         #: What could not be done as the driver did it.
         self.problems: list[str] = []
+        #: Whether the driver's machine has the only copy of something.
+        self.has_left_files = False
 
     def apply(self, batches: Iterable[list[written.Piece]]) -> None:
         """Each file appears at once and complete. Raises `OSError`."""
@@ -87,12 +90,20 @@ class LocalFolder:
                         path.rmdir()
                 elif kind == "folder":
                     path.mkdir(parents=True, exist_ok=True)
+                elif kind == "outside":
+                    self.has_left_files = True
+                    self.problems.append(
+                        f"../{path.name} was not brought back, because it is outside of the folder that was "
+                        f"sent: it is in {os.fsdecode(data)} for up to a day. Send the folder above"
+                    )
                 elif kind == "other":
                     self.problems.append(f"{path} was not brought back: it is neither a file nor a folder")
                 else:
                     draft = draft or stack.enter_context(self._draft(path, stack).open("xb"))
                     draft.write(data)
-                    if kind != "part":
+                    if kind == "private":
+                        os.fchmod(draft.fileno(), 0o600)
+                    elif kind != "part":
                         draft.close()
                         self._place(Path(draft.name), path, sent, is_program=kind == "program")
 
@@ -109,7 +120,9 @@ class LocalFolder:
         if target.exists():
             present = run_folder.digest_of(target) if target.is_file() else None
             if present == sent:
-                draft.chmod(stat.S_IMODE(target.stat().st_mode))
+                # The file keeps its mode, unless the program has made it private.
+                others = 0o077 if mode & 0o044 else 0
+                draft.chmod(stat.S_IMODE(target.stat().st_mode) & (0o7700 | others))
             elif present == run_folder.digest_of(draft):
                 self.written.append(path)
                 return

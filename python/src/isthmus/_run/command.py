@@ -104,11 +104,13 @@ def _run(client: Client, options: argparse.Namespace) -> int:
             status = relay(program, _started(client, program))
         except (FileNotFoundError, PermissionError) as error:
             _say(f"{options.program[0]} cannot be started on the driver worker: {error.strerror}")
+            if options.program[0].endswith(".py"):
+                _say(f"for a script, give: -- python {shlex.quote(options.program[0])}")
             return _NOT_STARTED
         if status < 0 and -status != signal.SIGINT:
             _say(f"{options.program[0]} has ended by signal {-status}")
-        _bring_back(iter(lambda: program.changes().result(), []), options)
-        program.give_up_changes().result()
+        if not _bring_back(iter(lambda: program.changes().result(), []), options).has_left_files:
+            program.give_up_changes().result()
     finally:
         with contextlib.suppress(IsthmusError):
             program.kill()
@@ -129,7 +131,7 @@ def _started(client: Client, program: Any) -> Exchange:
             raise ClusterError(found[1])
 
 
-def _bring_back(batches: Iterable[list[written.Piece]], options: argparse.Namespace) -> None:
+def _bring_back(batches: Iterable[list[written.Piece]], options: argparse.Namespace) -> LocalFolder:
     local = LocalFolder(options.working_dir)
     try:
         local.apply(batches)
@@ -139,6 +141,7 @@ def _bring_back(batches: Iterable[list[written.Piece]], options: argparse.Namesp
         done: dict[str, list[Path]] = {"brought back": local.written, "removed": local.removed}
         for text in (*(f"{verb} {_listed(paths)}" for verb, paths in done.items() if paths), *local.problems):
             _say(text)
+    return local
 
 
 def _detach(client: Client, options: argparse.Namespace) -> int:
