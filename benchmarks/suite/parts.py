@@ -61,7 +61,12 @@ PARTS = [
     Part("settings", "Clients with different settings", 55, ["benchmarks.settings"]),
     Part("actors", "Actors and streams", 45, ["benchmarks.actors"]),
     Part("pools", "Pools with many callers", 70, ["benchmarks.serving empty layers"]),
-    Part("serving", "A model behind HTTP", 110, ["benchmarks.serving http overload overload-sleeping"]),
+    Part(
+        "serving",
+        "A model behind HTTP",
+        150,
+        ["benchmarks.serving http --turns 15", "benchmarks.serving overload overload-sleeping"],
+    ),
     Part("cache", "The cache", 40, ["benchmarks.cache"]),
     Part(
         "cached_tasks",
@@ -148,8 +153,8 @@ PARTS = [
     Part(
         "serving_minilm",
         "MiniLM behind HTTP",
-        90,
-        ["benchmarks.serving http-minilm overload-minilm"],
+        130,
+        ["benchmarks.serving http-minilm --turns 15", "benchmarks.serving overload-minilm"],
         is_usual=False,
     ),
 ]

@@ -11,6 +11,7 @@ import os
 import select
 import signal
 import subprocess
+import sys
 from typing import IO, TYPE_CHECKING, NamedTuple
 
 from isthmus_bridge.drivers import limits, notes, run_folder, written
@@ -99,6 +100,8 @@ class Program:
             self._stdin.close()
 
     def _note_end(self) -> None:
+        if sys.platform != "linux":
+            raise OSError("drivers run only on Linux")
         # It is not reaped yet, so that the id of its group cannot be that of another.
         how = os.WEXITED | os.WNOHANG | os.WNOWAIT
         if not self._has_ended and os.waitid(os.P_PID, self._process.pid, how) is not None:
