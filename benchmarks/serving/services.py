@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import math
 import statistics
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 
 from ..rows import Row
 from . import servers
 from .models import BATCH_SIZE, REPLICAS, Model
-from .turns import Checker, Figures, Settings, callers_in_words, compare, warm_up
+from .turns import Checker, Contender, Figures, Settings, callers_in_words, compare, warm_up
 
 PROGRAM = "ServingBenchmark"
+#: Equal servers differ by up to a tenth for as long as they run, so each side has several.
+SERVERS_IN_ROTATION = 3
 OVERLOAD = 10
 #: Each replica has a full batch, and another one waits for it.
 CALLERS_AT_BEST = 2 * REPLICAS * BATCH_SIZE
@@ -22,21 +26,32 @@ OVERLOAD_CONNECTIONS = 512
 OVERLOAD_WAIT_MILLISECONDS = 1
 
 
+def in_rotation(start: Callable[[], servers.Server], seconds: float) -> Contender:
+    """Each turn goes to the next of several servers of one kind."""
+    loops = [start().load.closed_loop for _ in range(SERVERS_IN_ROTATION)]
+    warm_up(loops, seconds)
+    rotation = itertools.cycle(loops)
+    return lambda callers, turn: next(rotation)(callers, turn)
+
+
 def measure_callers(model: type[Model], settings: Settings) -> Iterator[Row]:
     checker, absent = Checker(model), Figures.of([], 0)
     with contextlib.ExitStack() as stack:
         contenders, waits = {}, settings.waits if "peer" in settings.sides else []
         if "swift" in settings.sides:
-            service = servers.hummingbird(settings.programs / PROGRAM, model, stack)
-            contenders["Isthmus"] = service.load.closed_loop
+            start = partial(servers.hummingbird, settings.programs / PROGRAM, model, stack)
+            contenders["Isthmus"] = in_rotation(start, settings.seconds)
         candidates = {wait: servers.mosec(wait, model, stack).load.closed_loop for wait in waits}
-        warm_up(contenders.values(), settings.seconds)
+        chosen: dict[int, Contender] = {}
         for callers in settings.callers:
             what = f"{model.title}, {callers_in_words(callers)}"
             if candidates:
                 trials = compare(candidates, checker, callers, 3, settings.seconds / 2)
                 _, wait = max((figures.rate, wait) for wait, figures in trials.items())
-                contenders["mosec"] = candidates[wait]
+                # The winner of the trial may only have had the fastest memory, so it is not measured itself.
+                if wait not in chosen:
+                    chosen[wait] = in_rotation(partial(servers.mosec, wait, model, stack), settings.seconds)
+                contenders["mosec"] = chosen[wait]
                 yield Row(f"{what}: the best `max_wait_time`, in ms", None, "", "mosec", wait)
             found = compare(contenders, checker, callers, settings.turns, settings.seconds)
             ours, theirs = found.get("Isthmus", absent), found.get("mosec", absent)

@@ -64,7 +64,7 @@ PARTS = [
     Part(
         "serving",
         "A model behind HTTP",
-        150,
+        190,
         ["benchmarks.serving http --turns 15", "benchmarks.serving overload overload-sleeping"],
     ),
     Part("cache", "The cache", 40, ["benchmarks.cache"]),
@@ -153,7 +153,7 @@ PARTS = [
     Part(
         "serving_minilm",
         "MiniLM behind HTTP",
-        130,
+        190,
         ["benchmarks.serving http-minilm --turns 15", "benchmarks.serving overload-minilm"],
         is_usual=False,
     ),
