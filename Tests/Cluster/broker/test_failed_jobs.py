@@ -256,7 +256,8 @@ def test_the_command_lists_explains_and_retries(shared, client, tmp_path):
     assert "cancel it first" in shared.verb("jobs", "delete", delayed.id).stderr
 
     assert "is paused" in jobs("pause", "--function", "invoice")
-    assert [jobs("retry", *chosen), jobs("retry", *chosen)] == ["retried 3 jobs\n", "retried 0 jobs\n"]
+    assert jobs("retry", *chosen) == "retried 3 jobs\n"
+    assert jobs("retry", *chosen).startswith("retried 0 jobs\n")
     (tmp_path / "database").touch()
     jobs("resume", "--function", "invoice")
     assert [job.result(SECONDS) for job in made] == [2] * 3

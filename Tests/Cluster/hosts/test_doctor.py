@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import json
 import signal
+import socket
+import subprocess
 import sys
+import tempfile
 
 import pytest
 from kit.cluster import BINARY
@@ -120,3 +123,18 @@ def test_the_text_of_peers_stays_text():
     assert lines[0].endswith(r"a\x1b[2J\nb")
     assert "".join(lines).isprintable()
     assert len(lines) == 14
+
+
+def test_ctrl_c_ends_a_doctor_that_the_executable_has_started():
+    with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX) as silent:
+        silent.bind(f"{folder}/s")
+        silent.listen()
+        silent.settimeout(60)
+        command = [BINARY, "doctor", f"ipc://{folder}/s", "--timeout", "40", "--python", sys.executable]
+        with subprocess.Popen(command) as process:
+            try:
+                with silent.accept()[0]:
+                    process.send_signal(signal.SIGINT)
+                    assert process.wait(20) == 130
+            finally:
+                process.kill()

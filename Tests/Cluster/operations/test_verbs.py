@@ -206,7 +206,9 @@ def test_only_repeatable_options_may_be_repeated() -> None:
             if option["kind"] != "option" or not option["shouldDisplay"]:
                 continue
             name = "--" + option["names"][0]["name"]
-            done = run(verb["commandName"], name, "x", name, "x")
+            # The Python client checks the options of `run`.
+            python = ["--python", sys.executable] * (verb["commandName"] == "run")
+            done = run(verb["commandName"], *python, name, "x", name, "x")
             assert ("is given twice" in done.stderr) is not option["isRepeating"], (verb["commandName"], name)
 
 

@@ -7,6 +7,7 @@ import json
 import os
 import platform
 import re
+import signal
 import sys
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -33,6 +34,8 @@ _TIMEOUT_MAX: Final = 40
 
 def main(arguments: Sequence[str]) -> int:
     """Print the report. Returns the exit status: 1 for a problem, and 3 if no scheduler was reached."""
+    # The Swift program starts this Python from a thread that blocks all signals.
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
     options = _options(arguments)
     findings = []
     try:
