@@ -191,6 +191,7 @@ extension Job {
         // Definitions with one session could open equal ones.
         change.numbers[0] = options.reduce(session.number) { $0 &* 31 &+ Int64($1) }
         var reader = ChangeReader(change)
+        // This cannot fail: `append` has written every field, and reading does not parse the options.
         guard let copy = try? Job(reading: &reader) else { preconditionFailure("a job cannot read itself") }
         return copy
     }
