@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 import shutil
 from pathlib import Path
+from xml.etree import ElementTree as ET
 
 import pytest
 from benchmarks import overhead
 from benchmarks.rows import Row, times
-from benchmarks.suite import pages, record, running, summary
+from benchmarks.suite import chart, pages, record, running, summary
 from benchmarks.suite.__main__ import measure
 from benchmarks.suite.parts import PARTS, Part
 from benchmarks.suite.tables import table
@@ -48,6 +50,37 @@ def test_the_record_has_every_headline_and_no_unknown_part():
     assert not [line for line in measured if not pages.headline(line, results)]
     rows = {(name, row.what, row.peer) for name in results for row in results[name].rows if row.ratio}
     assert not [case for case in summary.CASES if case[0] in results and case not in rows]
+
+
+def drawn(results):
+    """The bars of the chart, each with the ratio beside it."""
+    elements = list(ET.fromstring(chart.chart(results)))
+    return [
+        (bar.get("class"), float(bar.get("x")), float(bar.get("width")), label.text)
+        for bar, label in itertools.pairwise(elements)
+        if bar.get("class") in ("Faster", "Equal", "Slower")
+    ]
+
+
+def test_the_chart_has_each_of_its_bars_and_not_only_those_that_favour_isthmus():
+    bars = drawn(record.read(ROOT))
+    assert len(bars) == sum(map(len, chart.BARS.values()))
+    assert {verdict for verdict, *_ in bars} > {"Faster"}
+
+
+def test_the_chart_draws_a_loss_as_long_as_the_same_gain():
+    rows = [Row("many calls at once", 1, "µs", "FastAPI, bare socket", 8)]
+    rows += [Row("one call at a time", 8, "µs", "FastAPI, bare socket", 1)]
+    gain, loss = drawn({"swift_calls": record.Result([], "", "", None, is_complete=True, rows=rows)})
+    assert (gain[0], gain[3], loss[0], loss[3]) == ("Faster", "8.0x", "Slower", "0.12x")
+    assert loss[1] + loss[2] == pytest.approx(gain[1], abs=0.2)
+    assert loss[2] == pytest.approx(gain[2], rel=0.03)
+
+
+def test_a_measurement_redraws_the_chart(root):
+    program = REPORTS.replace("'chain'", "'submit each, gather all'")
+    assert measure([part(root, "tasks", program)], root) == []
+    assert ">2,500x<" in (root / pages.CHART).read_text()
 
 
 def test_a_part_updates_only_itself(root):

@@ -1,4 +1,4 @@
-"""Writes the figures of the performance pages and of the README from the record."""
+"""Writes the figures of the performance pages and of the README, and its chart, from the record."""
 
 from __future__ import annotations
 
@@ -6,16 +6,19 @@ from dataclasses import replace
 from pathlib import Path
 
 from ..rows import Row
+from .chart import chart
 from .parts import PARTS
 from .record import Record, Result
 from .summary import summary
 from .tables import table
 
 SUMMARY, FOLDER, README = "docs/performance.md", "docs/performance", "README.md"
+CHART = "docs/images/speed.svg"
 
 #: A line of the README: its title there, and the part, the row and the peers that it shows.
 Headline = tuple[str, str, str, tuple[str, ...]]
 _ENGINES = ("ProcessPoolExecutor", "Ray", "Dask", "Dask with TLS")
+_FASTAPI = ("FastAPI, bare socket",)
 _SHUFFLE = "shuffle of 2 GB over 4 workers"
 #: The README's tables.
 HEADLINES: list[list[Headline]] = [
@@ -29,6 +32,10 @@ HEADLINES: list[list[Headline]] = [
         ("the same over TCP, encrypted", "transfers", f"{_SHUFFLE}, TCP", _ENGINES),
     ],
     [
+        ("Swift calls Python, many calls at once", "swift_calls", "many calls at once", _FASTAPI),
+        ("Swift calls Python, one task at a time", "swift_calls", "one call at a time", _FASTAPI),
+        ("a model behind HTTP, 4 callers", "serving", "six layers, 4 callers: rate", ("mosec",)),
+        ("a model behind HTTP, 32 callers", "serving", "six layers, 32 callers: rate", ("mosec",)),
         ("a call of an actor, pipelined", "actors", "calls of an actor, pipelined", ("Ray",)),
         ("a queue, in batches", "broker", "messages, in batches of 1,000 on both sides", ("Redis Streams",)),
         (
@@ -65,7 +72,7 @@ def contents(root: Path, record: Record) -> dict[str, str]:
     _fill(texts, "summary", summary(record, links))
     headlines = [[row for line in lines for row in headline(line, record)] for lines in HEADLINES]
     _fill(texts, "headlines", "\n\n".join(map(table, filter(None, headlines))))
-    return texts
+    return texts | {CHART: chart(record)}
 
 
 def headline(line: Headline, record: Record) -> list[Row]:

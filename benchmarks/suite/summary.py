@@ -42,6 +42,11 @@ CASES = {
 }
 
 
+def verdict(ratio: float) -> str:
+    """Whether a ratio counts as faster, equal or slower."""
+    return "Faster" if ratio > EQUAL_MAX else "Slower" if ratio < EQUAL_MIN else "Equal"
+
+
 def summary(record: Record, links: dict[str, str]) -> str:
     """One table of the cases that have been measured. Each links to the page of its part."""
     rows = {(part, row.what, row.peer): row for part, result in record.items() for row in result.rows}
@@ -49,7 +54,7 @@ def summary(record: Record, links: dict[str, str]) -> str:
     for key, text in CASES.items():
         if (row := rows.get(key)) and row.ratio:
             (title, why), (ours, theirs) = text.split(": "), figures(row)
-            verdict = "Faster" if row.ratio > EQUAL_MAX else "Slower" if row.ratio < EQUAL_MIN else "Equal"
-            groups[verdict].append([f"[{title}]({links[key[0]]})", ours, f"{row.peer}: {theirs}", why])
+            cells = [f"[{title}]({links[key[0]]})", ours, f"{row.peer}: {theirs}", why]
+            groups[verdict(row.ratio)].append(cells)
     body = [line for name, lines in groups.items() if lines for line in [[f"**{name}**", "", "", ""], *lines]]
     return markdown(["", "Isthmus", "beside", "why"], body)

@@ -21,9 +21,11 @@ def blocks(page: Path, language: str) -> list[str]:
 
 #: The pages with examples at a prompt. Each has a client and names of its own.
 PAGES = [page for page in sorted((ROOT / "docs").rglob("*.md")) if "\n>>> " in page.read_text()]
+#: The module that the README's server loads, and the README's programs.
+SHOP, *README = blocks(ROOT / "README.md", "python")
 #: Whole programs. The comment after each `print` is its output.
 PROGRAMS = {
-    **{f"README-{n}": text for n, text in enumerate(blocks(ROOT / "README.md", "python"), 1)},
+    **{f"README-{n}": text for n, text in enumerate(README, 1)},
     "guide": blocks(ROOT / "docs/guides/python-client.md", "python")[0],
     **{f"quickstart-{n}": text for n, text in enumerate(blocks(ROOT / "docs/quickstart.md", "python"), 1)},
 }
@@ -67,6 +69,18 @@ def test_a_program_prints_what_its_comments_say(name: str, tmp_path: Path) -> No
     assert done.returncode == 0, done.stderr
     assert expected
     assert done.stdout.splitlines() == expected
+
+
+def test_the_model_of_the_readme_answers_single_calls_in_batches() -> None:
+    names = {"__name__": "__main__"}
+    exec(SHOP, names)
+    with isthmus.Client(slots=1) as client:
+        serving = isthmus.Serving(batching={"predict": 32})
+        models = client.actor_pool(names["Model"], size=1, serving=serving)
+        assert client.gather([models.submit("predict", text) for text in ("tea", "cup")]) == [
+            "drink",
+            "other",
+        ]
 
 
 @pytest.mark.long
