@@ -5,21 +5,44 @@ site_dir: .build/site
 use_directory_urls: false
 exclude_docs: /requirements.txt
 
+# The site loads nothing from other hosts, which python/tests/manual/test_site.py checks. So it has neither
+# web fonts nor a `repo_url`, for which the theme would ask the forge's API.
 theme:
-  name: readthedocs
-  # It would be loaded from another host. Pygments colours the code when the site is built.
-  highlightjs: false
-  # The sidebar scrolls to the current page, which would hide the search box on the first page.
-  include_homepage_in_sidebar: false
+  name: material
+  font: false
+  logo: images/logo.svg
+  favicon: images/logo.svg
+  features:
+    - content.code.copy
+    # A reader chooses Python or Swift once, for all pages.
+    - content.tabs.link
+    - navigation.footer
+    - navigation.top
+    - search.highlight
+    - toc.follow
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: custom
+      accent: custom
+      toggle: {icon: material/weather-night, name: Switch to dark mode}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: custom
+      accent: custom
+      toggle: {icon: material/weather-sunny, name: Switch to light mode}
 extra_css: [style.css]
 
 markdown_extensions:
   - toc: {permalink: true}
-  - codehilite: {guess_lang: false, noclasses: true}
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - pymdownx.tabbed: {alternate_style: true}
 
-hooks: [dev/site_hooks.py]
+hooks: [dev/site_hooks.py, dev/site_tabs.py, dev/site_diagrams.py]
 plugins:
-  - search
+  # Punctuation divides words too, so that `actor_pool` finds `Client.actor_pool`.
+  - search: {separator: '[\s\-.,:=()\[\]"/]+'}
   - mkdocstrings:
       handlers:
         python:

@@ -194,9 +194,6 @@ install_quick_requirements() {
 case $mode in
 --docs)
     install_requirements docs install_pinned
-    # dev/site_hooks.py only copies mermaid.min.js from this package, so any Python will do.
-    [ .venv/mermaid -nt dev/setup.sh ] || pip_install --target .venv/mermaid --upgrade --no-deps \
-        --ignore-requires-python --only-binary :all: artoo-mermaid==11.16.0
     ;;
 --quick-tests | --tests | --retry)
     if [ "$mode" = --quick-tests ]; then install_quick_requirements; else install_requirements dev; fi

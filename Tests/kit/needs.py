@@ -94,6 +94,7 @@ NEEDS = {
     ),
     "root": Need(lambda: os.geteuid() == 0, "run the tests as root"),
     "shellcheck": _programs("shellcheck", "shellcheck"),
+    "site": Need((VENV.parent / ".build/site/index.html").exists, "run `make docs`"),
     "slurm": Need(_slurm_works, f"on Debian or Ubuntu, install libhwloc15 and libnuma1, and {_RETRY}"),
     "system-python": _files(
         "pythons/system/.complete", "install /usr/bin/python3 with its shared library (Debian: python3-dev)"
