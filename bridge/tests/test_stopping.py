@@ -5,12 +5,14 @@ from __future__ import annotations
 import fcntl
 import os
 import signal
+import subprocess
 import time
 from pathlib import Path
 
 import executor_driver as driver
 import pytest
 from executor_driver import Executor
+from kit import unfinished
 from kit.cluster import eventually
 
 from isthmus_bridge import neutral
@@ -425,22 +427,24 @@ class TestEnd:
         (tmp_path / "gate").touch()
         assert executor.process.wait(20) == 5
 
-    def test_shutdown_completes_tasks_and_calls_exit_functions(
-        self, executor: Executor, tmp_path: Path
+    def test_shutdown_completes_tasks_and_ends_as_python_does(
+        self, executor: Executor, python: Path, tmp_path: Path
     ) -> None:
-        def register(path: str) -> None:
-            import atexit
-            import threading
-            import time
+        def begin(text: str, folder: str) -> None:
+            import sys
 
-            threading.Thread(target=time.sleep, args=(600,)).start()
-            atexit.register(lambda: open(path, "w").close())
+            exec(f"{text}\nbegin({folder!r})", vars(sys.modules["__main__"]))
 
-        task = executor.start(register, str(tmp_path / "left"))
+        script, ours = tmp_path / "script", tmp_path / "executor"
+        script.mkdir()
+        ours.mkdir()
+        subprocess.run([python, "-c", f"{unfinished.SCRIPT}\nbegin({str(script)!r})"], check=True)
+        task = executor.start(begin, unfinished.SCRIPT, str(ours))
         executor.send(driver.SHUTDOWN, b"")
         assert executor.outcome(task).status == driver.VALUE
         assert executor.process.wait(10) == 0
-        assert (tmp_path / "left").exists()
+        assert unfinished.written(ours) == unfinished.written(script) == unfinished.WHOLE
+        assert executor.captured() == ""
 
     def test_an_executor_ends_with_its_worker_while_python_starts(
         self, python: Path, library: str, tmp_path: Path

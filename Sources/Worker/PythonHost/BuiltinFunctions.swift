@@ -137,6 +137,8 @@ enum BuiltinFunctions {
 
     private static let failed: cpython_call = { _, object in
         unsafe Interpreter.entered { python throws(PythonError) in
+            // The process ends, and a new thread that asks for the GIL during finalisation would crash it.
+            BuiltinModule.channel.onDebugMessage { _ in nil }
             BuiltinModule.channel.fail(try unsafe python.string(object!))
             return try python.none()
         }

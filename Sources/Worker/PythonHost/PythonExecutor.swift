@@ -15,14 +15,15 @@ package struct PythonExecutor {
     }
 
     /// Runs tasks on the calling thread, which must be the first thread of the process, until the worker
-    /// asks for a shutdown. Returns an exit status. Throws if the library cannot be loaded.
+    /// asks for a shutdown, and then ends the process. Throws if the library cannot be loaded.
     /// - Parameter bridge: the folder of `isthmus_bridge`.
     package func run(_ channel: ExecutorChannel, bridge: String) throws(ExecutorError) -> Int32 {
         try load()
         BuiltinModule.register(channel)
         let thread = StopSignal.thisThread
         channel.onStop { _, _ in StopSignal.send(to: thread) }
-        return main([python, "-c", bootstrap(bridge)])
+        // As `python` does, so that C libraries write their buffers and run their exit handlers.
+        exit(main([python, "-c", bootstrap(bridge)]))
     }
 
     /// Runs the client of another engine instead of tasks. The arguments are those of

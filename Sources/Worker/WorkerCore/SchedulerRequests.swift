@@ -51,11 +51,12 @@ extension WorkerStateMachine {
             unqueue(index)
             forget(index, into: &actions)
         case .sent, .running:
-            attempts[index].grace = min(attempts[index].grace, Limits.cancelGrace)
+            // The grace of an actor is its time to clean up.
+            if !isActor(index) { attempts[index].grace = min(attempts[index].grace, Limits.cancelGrace) }
             stop(index, .drop, now: now, into: &actions)
         case .stopping(let slot, let since, let deadline):
             request(.drop, for: index)
-            let last = min(deadline, now + Limits.cancelGrace)
+            let last = isActor(index) ? deadline : min(deadline, now + Limits.cancelGrace)
             attempts[index].phase = .stopping(slot: slot, since: since, deadline: last)
         case .killed:
             request(.drop, for: index)

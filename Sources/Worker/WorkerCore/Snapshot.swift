@@ -64,6 +64,11 @@ extension WorkerStateMachine {
         return slots[number].isAside
     }
 
+    /// Whether other attempts have to do without a slot as long as this process lives.
+    package func occupiesSlot(_ executor: ExecutorIndex) -> Bool {
+        slots.contains { !$0.isAside && $0.executor(kind(of: executor)) == executor }
+    }
+
     /// Whether all executors that must be ready before the worker joins are ready.
     package var isWarm: Bool {
         for kind in ExecutorKind.allCases {

@@ -29,6 +29,9 @@ extension WorkerLoop {
         case .retract(let handle, let executor): ask(.retract, handle, executor)
         case .stop(let handle, let executor, let timedOut):
             ask(.stop, handle, executor, flags: timedOut ? 1 : 0)
+            if core.belongsToActor(handle), !core.isActorCall(handle), !core.hasIdleHost(executor) {
+                executors[executor]?.isHurried = true
+            }
             if core.kind(of: executor) == .python, let id = core.id(of: handle) {
                 selfWatch.stacks.noteStop(of: id, isUrgent: core.isAnsweredEarly(handle), now: now)
             }
@@ -36,6 +39,8 @@ extension WorkerLoop {
             guard let process = executors[executor] else { break }
             absorb(.probed(handle, executor, process.activity))
         case .kill(let executor, let cause):
+            // Such a process has asked to be replaced, and ends by itself.
+            if cause == .hung, executors[executor]?.isEnding == true { break }
             executors[executor]?.kill(because: configuration.whyKilled(cause))
         case .reportReturned(let handle):
             link.giveBack(values[handle].id)

@@ -11,7 +11,7 @@ import ZeroMQ
 enum WorkerCommand: Sendable {
     /// Return the attempts that have not started, finish the others, then leave.
     case drain
-    /// Kill everything and leave at once.
+    /// Kill what runs, let idle executors end, and leave.
     case stop
     /// Pass a message of a part on to its service, if there is a scheduler.
     case send(ServiceMessage)
@@ -66,6 +66,8 @@ package final class WorkerLoop {
     package let values: AttemptValues
     var actions: [Action] = []
     var stage = Stage.warming
+    /// Whether the worker was told to stop during a drain.
+    private var isOutOfPatience = false
     package internal(set) var failure: WorkerError?
     let selfWatch: SelfWatch
     let parts: RunningParts
@@ -135,7 +137,43 @@ package final class WorkerLoop {
             if let failure { throw failure }
         }
         // A drain has done this, or somebody has run out of patience with it.
-        if !stage.isDraining { executors.runExitHandlers(core, poller) }
+        if !stage.isDraining { executors.askAllToEnd(core, now: now) }
+        if !isOutOfPatience { awaitExecutors() }
+    }
+
+    /// Waits for the executors that end by themselves, and kills the others. Tracers and the like send their
+    /// last batch in an exit handler, and for a short program with an embedded cluster, that is all that
+    /// they have.
+    private func awaitExecutors() {
+        var waiting = executors.livingWithDetached
+        for process in waiting where process.closeDeadline == .distantFuture {
+            process.kill(because: "its worker ends")
+        }
+        waiting.removeAll { $0.closeDeadline == .distantFuture }
+        executors.flush(poller)
+        // The loop's own poller would also wake for the scheduler and the store.
+        guard var ends = try? Poller() else { return }
+        waiting.removeAll { (try? ends.watch($0.child.descriptors.end, token: Token.end($0))) == nil }
+        for process in waiting where !process.isClosed {
+            try? ends.watch(process.child.descriptors.socket, token: Token.socket(process))
+        }
+        while !waiting.isEmpty {
+            let deadline = waiting.reduce(Instant.distantFuture) { min($0, $1.closeDeadline) }
+            guard let ready = try? ends.wait(until: deadline, now: now) else { return }
+            now = MonotonicClock.now
+            for event in ready {
+                guard let process = executors.process(of: event.token) else { continue }
+                if Token.isEnd(event.token) {
+                    _ = executors.reap(process, poller, now: now) { absorbRecords(of: process) }
+                } else {
+                    executors.read(process, poller, now: now) { absorbRecords(of: process) }
+                }
+                if process.isClosed { try? ends.unwatch(process.child.descriptors.socket) }
+                if process.status != nil { try? ends.unwatch(process.child.descriptors.end) }
+            }
+            waiting.removeAll { $0.status != nil }
+            for process in waiting where process.closeDeadline <= now { executors.killOverdue(process) }
+        }
     }
 
     private func turn() {
@@ -190,10 +228,7 @@ package final class WorkerLoop {
         }
         // The connector and the mailbox are checked in every turn anyway.
         if event.token >= Token.firstOfLoop { return }
-        let place = Token.place(event.token)
-        guard let process = executors[place], process.generation == Token.generation(event.token) else {
-            return
-        }
+        guard let process = executors.process(of: event.token) else { return }
         if Token.isEnd(event.token) {
             absorbEnd(of: process)
         } else {
@@ -213,6 +248,7 @@ package final class WorkerLoop {
                 logger.info("draining", metadata: ["attempts": "\(core.attemptCount)"])
                 drain()
             case .stop:
+                isOutOfPatience = stage.isDraining
                 end()
             case .send(let message):
                 if link.isWelcome, parts.isExpected(message) { link.outgoing.write(message) }
@@ -223,6 +259,9 @@ package final class WorkerLoop {
     private func runPeriodicChecks() {
         restartWhenDue()
         for event in executors.enforceLimits(core, now: now) { absorb(event) }
+        for executor in executors.detachSlow(core, now: now) where !isLeaving {
+            absorb(.executorDied(executor))
+        }
         if now >= packages.wakeUp {
             replaceExecutors(of: Set(packages.endUnused(now: now).flatMap(environments.environments)))
         }
@@ -274,7 +313,7 @@ package final class WorkerLoop {
     /// Asks all executors to end by themselves, so that exit handlers of their libraries run.
     private func leave() {
         stage = .leaving(deadline: now + Self.leaveTimeout)
-        for process in executors.living { process.write(.shutdown) }
+        executors.askAllToEnd(core, now: now)
         // This turn may have flushed already, and the next one may only come at the deadline.
         executors.flush(poller)
     }

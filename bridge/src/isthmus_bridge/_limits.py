@@ -177,3 +177,9 @@ IMPORT_STOP_POLL_SECONDS = 0.005
 
 CONTEXT_BYTES_MAX = 16 << 10
 """The headers of one task or message. The baggage of W3C may take half of this."""
+
+EXIT_SECONDS = 30
+"""How long threads and exit handlers may take when an executor ends. The worker has the same number."""
+
+EXIT_OVERTIME_SECONDS = 5
+"""How long the other exit handlers and the finalisation of objects may take after that. PyTorch needs one."""

@@ -40,10 +40,12 @@ NAMES_SHOWN_MAX = 40
 class _Resident:
     """The actor that lives in this process."""
 
-    __slots__ = ("around", "bind", "instance", "is_here")
+    __slots__ = ("around", "bind", "ends_with_process", "instance", "is_here")
 
     def __init__(self) -> None:
         self.is_here = False
+        self.ends_with_process = False
+        """Whether its state is that of the process, so that it has not ended before the process has."""
         self.instance: Any = None
         self.around: Callable[[Callable[[], Any]], Any] | None = None
         """Makes each call, if the actor has checkpoints."""

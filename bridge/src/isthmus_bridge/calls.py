@@ -193,9 +193,9 @@ class Functions:
         """Drop all functions of a session and their globals."""
         for key in [key for key in self._definitions if key[0] == session]:
             self.forget(*key)
-        namespaces.forget_session(session)
         caches.forget_session(session)
         script_classes.forget_session(session)
+        namespaces.forget_session(session)
 
     def load(self, session: int, function: int) -> Callable[..., Any]:
         """Return the callable. Raises `FunctionError`."""

@@ -7,14 +7,13 @@ including `sys.exit`, ends only the task and not the loop.
 
 from __future__ import annotations
 
-import atexit
 import functools
 import os
 import pickle
 import signal
 import sys
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 from weakref import ProxyTypes
 
 import _isthmus
@@ -28,6 +27,7 @@ from isthmus_bridge.runtime import (
     children,
     client_features,
     devices,
+    finalization,
     imports,
     output,
     own_client,
@@ -84,16 +84,17 @@ class Executor:
         self._host: Host | None = None
         #: The session that has made the actor of this process, if there is one.
         self._actor_of: int | None = None
+        self._last_words = ""
 
     def run(self) -> None:
-        """Run until the worker requests a shutdown."""
+        """Run until this process is to end, which `_last_words` then tells the worker."""
         self._log.install()
         raised: BaseException | None = None
-        while True:
+        while not self._last_words:
             try:
                 if raised is None:
                     self.serve()
-                    return
+                    self._leave()
                 error, raised = raised, None
                 if isinstance(error, state.RestoreError):
                     self._request_replacement(error)
@@ -102,9 +103,20 @@ class Executor:
                 # The exception was raised between two operations of the loop or of this method: by a request
                 # to stop, by a signal that a task sent to its own process, or by a trace function.
                 raised = error
+        finalization.announce(self._last_words)
+        if self._host is not None:
+            self._host.end()
 
-    def _request_replacement(self, error: BaseException) -> None:
-        """Ask the worker to replace this executor, because it can no longer run tasks correctly."""
+    def _leave(self, words: str = finalization.SHUTDOWN, *, awaits_tasks: bool = False) -> NoReturn:
+        while awaits_tasks and client_features.when_replaced:
+            client_features.when_replaced.pop()()
+        self._last_words = words
+        raise state.RestoreError(words)
+
+    def _request_replacement(self, error: BaseException) -> NoReturn:
+        """Ask the worker to replace this executor. Unless it ends in order, the worker kills it."""
+        if str(error).startswith(finalization.ENDING):
+            self._leave(str(error))
         _isthmus.failed(str(error))
         while True:
             signal.pause()
@@ -243,7 +255,7 @@ class Executor:
         elif kind == DEVICES:
             self._state.rebase(functools.partial(devices.use, payload.decode()))
         elif kind in {REPLACED, SHUTDOWN}:
-            _exit(is_replaced=kind == REPLACED)
+            self._leave(awaits_tasks=kind == REPLACED)
 
     def _call(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
         if kind == PLAIN_CALL:
@@ -310,7 +322,8 @@ class Executor:
     def _end_host(self) -> None:
         host, self._host = self._host, None
         if host is not None:
-            host.end()
+            if host.end() or self._last_words:
+                self._leave()
             state.hosts_tasks = False
             self._flush()
             self._log.take()
@@ -471,8 +484,7 @@ def main(kind: type[Executor] = Executor) -> None:
     program_modules.install()
     os.register_at_fork(after_in_child=_isthmus.detach)
     output.flush_at_line_ends()
-    executor = kind()
-    current.append(executor)
+    current.append(kind())
     _isthmus.ready(
         (
             ("kind", "python"),
@@ -484,14 +496,4 @@ def main(kind: type[Executor] = Executor) -> None:
             ("debugging", "1"),
         )
     )
-    executor.run()
-    _exit(is_replaced=False)
-
-
-def _exit(*, is_replaced: bool) -> None:
-    """End without finalisation, which would wait for threads that tasks have left running."""
-    while is_replaced and client_features.when_replaced:
-        client_features.when_replaced.pop()()
-    atexit._run_exitfuncs()
-    output.flush()
-    os._exit(0)
+    current[0].run()

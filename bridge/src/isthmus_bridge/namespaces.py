@@ -22,14 +22,16 @@ everything that a client unpickles, have separate namespaces as usual.
 from __future__ import annotations
 
 import functools
+import gc
 import threading
+import types
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from isthmus_bridge._limits import SPACES_KEPT_MAX
 from isthmus_bridge.adapters import CLOUDPICKLE
+from isthmus_bridge.runtime import finalization
 
 if TYPE_CHECKING:
-    import types
     from collections.abc import Callable
 
 __all__ = ["ABSENT", "Capture", "Namespace", "Space", "apply", "forget_session", "loading", "make_function"]
@@ -160,6 +162,10 @@ def _load_marks() -> tuple[Callable[[Any], object | None], Callable[[Any], objec
 
 
 _NOTHING: Final[set[Slot]] = set()
+_WITHOUT_FINALIZER: Final = (
+    *(types.ModuleType, types.FunctionType, types.BuiltinFunctionType, type),
+    *(type(None), int, float, str, bytes),
+)
 
 loading = _Loading()
 _namespaces: dict[tuple[int, str | int], Namespace] = {}
@@ -167,6 +173,7 @@ _namespaces: dict[tuple[int, str | int], Namespace] = {}
 
 Globals without a module have a number instead of a name. They are ordered by their last use.
 """
+finalization.tables.append(_namespaces)
 
 
 def _shared(session: int, space: str | int, base: dict[str, Any]) -> Namespace:
@@ -188,9 +195,22 @@ def _shared(session: int, space: str | int, base: dict[str, Any]) -> Namespace:
 
 
 def forget_session(session: int) -> None:
-    """Drop the namespaces of a session."""
-    for key in [key for key in _namespaces if key[0] == session]:
+    """Drop the namespaces of a session. Their objects are finalised, unless something else needs them."""
+    keys = [key for key in _namespaces if key[0] == session]
+    # A namespace is in a cycle with its functions, so an open file would wait for the next collection.
+    collects = any(_has_objects(_namespaces[key].values) for key in keys)
+    if collects:
+        finalization.order_young_objects()
+    for key in keys:
         del _namespaces[key]
+    if collects:
+        gc.collect()
+
+
+def _has_objects(values: dict[str, Any]) -> bool:
+    """Most scripts share only definitions and constants, and a collection takes long in a large process."""
+    kinds = {type(value) for name, value in values.copy().items() if not name.startswith("__")}
+    return not all(issubclass(kind, _WITHOUT_FINALIZER) for kind in kinds)
 
 
 def apply(captures: list[Capture]) -> set[Slot]:

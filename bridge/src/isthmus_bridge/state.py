@@ -26,9 +26,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 import _isthmus
 from isthmus_bridge import authkey
 from isthmus_bridge._limits import RECURSION_MAX
-from isthmus_bridge.runtime import import_changes
+from isthmus_bridge.runtime import finalization, import_changes
 from isthmus_bridge.runtime.builtin_names import BuiltinNames, watch
-from isthmus_bridge.shipping.sessions import PLANNED, Tenant, tenants
+from isthmus_bridge.shipping.sessions import Tenant, tenants
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -99,12 +99,7 @@ def keep_for_session() -> None:
 
 def move_to_new_process(why: str) -> NoReturn:
     """Give back the running task, which has done nothing yet, and let the worker replace this executor."""
-    try:
-        _retire(why)
-    except RestoreError as request:
-        _isthmus.failed(str(request))
-    while True:
-        signal.pause()
+    finalization.exit_here(finalization.ENDING + why)
 
 
 class Keeper:
@@ -397,11 +392,8 @@ def _changed(base: Baseline, change: import_changes.Change) -> Baseline:
 
 
 def _retire(why: str) -> NoReturn:
-    """Ask for a new process, although nothing is wrong with this one. The worker kills it."""
-    metrics = sys.modules.get("isthmus_bridge.runtime.metric_reports")
-    if metrics is not None:
-        metrics.reporter.flush()
-    raise RestoreError(PLANNED + why)
+    """Ask for a new process, although nothing is wrong with this one."""
+    raise RestoreError(finalization.ENDING + why)
 
 
 def _stack_depth() -> int:

@@ -62,8 +62,9 @@ public final class PythonInterpreter: Sendable {
         try await self.import("contextlib").callAttribute("AsyncExitStack").with { _ in try await body() }
     }
 
-    /// Ends the process at once, with its objects and its running call. Without this, it ends with the
-    /// client, or when the interpreter and all its handles are gone.
+    /// Ends the process as a script ends, and waits for its threads, exit handlers and open files. If a call
+    /// is running, it is stopped, and this does not wait. Without this, the process ends with the client, or
+    /// when the interpreter and all its handles are gone.
     public func close() async {
         guard let start = latestStart.withLock({ $0.take() }) else { return }
         // In a task of its own, so that a cancelled caller can clean up too.

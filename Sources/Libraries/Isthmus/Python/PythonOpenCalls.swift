@@ -23,6 +23,7 @@ final class PythonOpenCalls: Sendable {
     /// Grows when a call begins and when it ends. While it stays the same, this program has changed no
     /// object.
     var epoch: Int { changes.load(ordering: .relaxed) }
+    var isEmpty: Bool { state.withLock { $0.calls.isEmpty } }
     var areWaiting: Bool { state.withLock { $0.waiting > 0 } }
 
     func begin(_ number: Int) {

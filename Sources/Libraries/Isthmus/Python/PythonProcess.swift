@@ -109,9 +109,14 @@ final class PythonProcess: Sendable {
     }
 
     func close() async {
+        let isIdle = calls.isEmpty
         ended("it was closed")
         // It fails only without a session, with which the actor has ended too.
-        _ = try? await endpoint.call("kill")
+        guard (try? await endpoint.call("kill")) != nil, isIdle else { return }
+        // Its task ends when the process has exited, and so its files are whole then.
+        let exit = Waiter<TaskEnd>()
+        host.entry.wait(exit)
+        _ = await exit.value
     }
 
     @discardableResult private func ended(_ reason: String) -> IsthmusError {

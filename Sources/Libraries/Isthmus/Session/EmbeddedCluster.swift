@@ -7,6 +7,11 @@ import TaskModel
 extension Limits {
     /// Longer than the cluster waits for an engine that hosts its workers, so that it can say what is wrong.
     static let hostedStartTimeout = Interval.seconds(120)
+    /// How long an embedded cluster may take to end: the time of its executors for their threads and exit
+    /// handlers, and 10 s more, within which it ends by force. It does not start with another kind of value.
+    fileprivate static var embeddedStopTimeout: Interval {
+        .seconds(Int64(environmentVariable("ISTHMUS_EXIT_TIMEOUT").flatMap { UInt16($0) } ?? 30) + 10)
+    }
 }
 
 /// A cluster in a child process, `isthmus up --embedded`. The child exits when its standard input closes,
@@ -188,13 +193,15 @@ final class EmbeddedCluster: Sendable {
             + (launch.logger == nil ? "on standard error" : "in the log")
     }
 
-    /// Closes the child's standard input and waits for its exit. Kills it after `Limits.closeTimeout`.
-    func stop() { child.withLock { _ = Self.stop(&$0) } }
+    /// Closes the child's standard input and waits for its exit. Kills it after a timeout.
+    func stop() { child.withLock { _ = Self.stop(&$0, within: Limits.embeddedStopTimeout) } }
 
     /// Returns how the child has ended, unless it had to be killed.
-    private static func stop(_ child: inout Child) -> ExitStatus? {
+    private static func stop(_ child: inout Child, within timeout: Interval = Limits.closeTimeout)
+        -> ExitStatus?
+    {
         guard child.stream.take() != nil else { return nil }
-        let deadline = MonotonicClock.now + Limits.closeTimeout
+        let deadline = MonotonicClock.now + timeout
         if var poller = try? Poller(), (try? poller.watch(child.endDescriptor, token: 0)) != nil {
             while MonotonicClock.now < deadline {
                 guard let ready = try? poller.wait(until: deadline, now: MonotonicClock.now) else { break }

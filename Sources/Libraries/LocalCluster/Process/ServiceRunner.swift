@@ -4,20 +4,21 @@ package import ServiceLifecycle
 internal import Synchronization
 internal import TaskModel
 internal import UnixSignals
+internal import WorkerServer
 
 /// Runs the services of a process until they end.
 ///
 /// The first SIGTERM or SIGINT drains: services stop in reverse order, and each may take the time that it
-/// needs. A second signal stops immediately. An embedded cluster also stops immediately when its standard
-/// input ends, because its client is gone. It ignores SIGINT, which a terminal sends to both the client and
-/// the cluster.
+/// needs. A second signal stops immediately. When the standard input of an embedded cluster ends, its client
+/// is gone: it kills what runs, and waits only for idle executors to exit. It ignores SIGINT, which a
+/// terminal sends to both the client and the cluster.
 package struct ServiceRunner {
     private enum Request {
-        case drain, stopNow
+        case drain, stopNow(within: Interval)
     }
 
     private enum End {
-        case services, stopNow, ready
+        case services, stopNow(within: Interval), ready
     }
 
     private final class Drain: Sendable {
@@ -53,10 +54,10 @@ package struct ServiceRunner {
                     case .drain:
                         drain.wasAsked.store(true, ordering: .relaxed)
                         await group.triggerGracefulShutdown()
-                    case .stopNow: return .stopNow
+                    case .stopNow(let time): return .stopNow(within: time)
                     }
                 }
-                return .stopNow
+                return .stopNow(within: Limits.forcedStopTimeout)
             }
             tasks.addTask {
                 do {
@@ -74,11 +75,10 @@ package struct ServiceRunner {
                 switch end {
                 case .ready: continue
                 case .services: break
-                case .stopNow:
+                case .stopNow(let time):
                     beforeStop?()
                     // Hanging services must not keep the process alive. Its executors die with it.
-                    ProcessEnd.force(
-                        afterSeconds: UInt32(Limits.forcedStopTimeout.nanoseconds / 1_000_000_000))
+                    ProcessEnd.force(afterSeconds: UInt32(time.nanoseconds / 1_000_000_000))
                 }
                 tasks.cancelAll()
                 break
@@ -118,14 +118,14 @@ package struct ServiceRunner {
                         ? "Stopping when what runs has ended; a second signal stops at once"
                         : "Stopping at once",
                     metadata: ["signal": "\(signal)"])
-                continuation.yield(count == 1 ? .drain : .stopNow)
+                continuation.yield(count == 1 ? .drain : .stopNow(within: Limits.forcedStopTimeout))
             }
         }
         if isEmbedded {
             // The thread is never joined: it blocks until the client or this process ends.
             _ = try OSThread(name: "client watch", stackBytes: 256 << 10) {
                 StandardStream.input.waitForEnd()
-                continuation.yield(.stopNow)
+                continuation.yield(.stopNow(within: OrderlyEnd.patience + Limits.forcedStopTimeout))
             }
         }
         return stream

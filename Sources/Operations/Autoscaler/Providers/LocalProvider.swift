@@ -26,8 +26,8 @@ package actor LocalProvider: NodeProvider {
     private let socket: String?
     private var children: [String: Child] = [:]
 
-    /// More than a worker's usual `--drain-timeout`.
-    private static let stopTimeout = Interval.seconds(35)
+    /// More than a worker's usual `--drain-timeout`, and than it usually waits for its executors to exit.
+    private static let stopTimeout = Interval.seconds(40)
 
     /// - Parameters:
     ///   - outlivesScheduler: whether workers go on after a crash, for the next leader. Otherwise they end
@@ -50,7 +50,7 @@ package actor LocalProvider: NodeProvider {
             if isDurable { child.process.terminate() } else { _ = child.lifeline.take() }
         }
         for process in found { process.end(byForce: false) }
-        let deadline = MonotonicClock.now + (isDurable ? Self.stopTimeout : .seconds(1))
+        let deadline = MonotonicClock.now + Self.stopTimeout
         while child?.isRunning == true || found.contains(where: \.isRunning), MonotonicClock.now < deadline {
             try await Task.sleep(for: .milliseconds(10))
         }

@@ -20,7 +20,7 @@ extension WorkerLoop {
                 "an executor violated the protocol; it is killed",
                 metadata: ["executor": "\(process.index.rawValue)", "why": "\(error)"])
             process.kill(because: "it wrote bytes to its worker's socket that no executor writes: \(error)")
-            absorb(.executorBroke(process.index))
+            if !process.isDetached { absorb(.executorBroke(process.index)) }
             executors.close(process, poller, now: now)
             return false
         }
@@ -30,6 +30,8 @@ extension WorkerLoop {
         guard let type = RecordType.OfExecutor(rawValue: record.type.rawValue) else {
             throw WireError("an executor does not send \(record.type)")
         }
+        // The core has settled all attempts of such a process.
+        if process.isDetached, type != .report, type != .failed { return }
         switch type {
         case .workerFinished:
             try finished(record, of: process)
@@ -63,20 +65,35 @@ extension WorkerLoop {
             // They must not pile up without a scheduler. An older one reads the load from every report.
             if link.isWelcome { link.report([field] + load(core.snapshot())) }
         case .failed:
-            process.failure = try process.input.withBody(record) { (body) throws(WireError) in
+            let text = try process.input.withBody(record) { (body) throws(WireError) in
                 var reader = ByteReader(body)
                 let count = Int(try reader.uint32("text length"))
                 try reader.skip(4, "zero")
                 return try reader.string(count, "text")
             }
-            // The executor has served tasks until now and asks to be replaced. Attempts that it has not
-            // begun run in another one.
-            if !process.fields.isEmpty {
-                process.killed = process.failure
-                // Such as `max_tasks_per_child`, which is no reason for a warning.
-                if process.failure?.hasPrefix("planned: ") == true { process.isRetired = true }
-                absorb(.executorUnfit(process.index))
-            }
+            take(failure: text, of: process)
+        }
+    }
+
+    private func take(failure text: String, of process: ExecutorProcess) {
+        if !process.fields.isEmpty, text.hasPrefix(OrderlyEnd.announcement) {
+            process.beginEnding(now: now)
+            (process.failure, process.detachAt) = (text, now + Limits.slotKeptAtExit)
+            // Unless it was retired, the core has to learn that it takes no further attempt.
+            return absorb(.executorUnfit(process.index))
+        }
+        if process.isEnding {
+            process.cutOff = text
+            return
+        }
+        process.failure = text
+        // The executor has served tasks until now and asks to be replaced. Attempts that it has not
+        // begun run in another one.
+        if !process.fields.isEmpty {
+            process.killed = process.failure
+            // Such as a driver that was stopped, which is no reason for a warning.
+            if text.hasPrefix("planned: ") { process.isRetired = true }
+            absorb(.executorUnfit(process.index))
         }
     }
 
@@ -134,6 +151,7 @@ extension WorkerLoop {
         guard executors.reap(process, poller, now: now, take: { absorbRecords(of: process) }), !isLeaving
         else { return }
         executors.reportEnd(of: process, over: link.outgoing)
+        if process.isDetached { return environments.removeUnused(besides: executors.livingWithDetached) }
         if process.activity == .initializer {
             absorb(.initializerEnded(process.initializing, in: process.index))
         } else if process.activity == .nothing, let last = process.lastTask,
@@ -144,7 +162,7 @@ extension WorkerLoop {
         absorb(.executorDied(process.index))
         if process.environment != .own {
             if process.fields.isEmpty { executorFailedToStart(in: process.environment, process.startFailure) }
-            environments.removeUnused(besides: executors.living)
+            environments.removeUnused(besides: executors.livingWithDetached)
         }
         // Before the worker has joined, an executor that reports a fatal error or fails repeatedly ends the
         // worker. Whoever started the worker then sees the error.

@@ -7,7 +7,7 @@ import Wire
 import WorkerCore
 
 extension Limits {
-    /// How long a worker that stops at once waits for idle executors: enough for a request or two.
+    /// How long a worker that ends waits for idle executors other than Python's: enough for a request or two.
     static let exitHandlersAtStop = Interval.seconds(2)
 }
 
@@ -21,6 +21,8 @@ final class ExecutorPool {
 
     /// By the index of the executor. One that has ended stays until it is replaced.
     private(set) var processes: [ExecutorProcess?] = []
+    /// Those that are still ending after the core has replaced them.
+    private var detached: [ExecutorProcess] = []
     /// Why each executor has last failed to start. Its next process may be starting by now.
     private(set) var startErrors: [ExecutorIndex: String] = [:]
     /// What the last executor of each kind in the worker's own environment has said that it offers. It
@@ -45,6 +47,7 @@ final class ExecutorPool {
     ) throws(WorkerError) {
         self.simulation = simulation
         (self.configuration, self.logger) = (configuration, logger)
+        try OrderlyEnd.timeout()
         access = try ExecutorAccess(configuration)
         leftovers = configuration.adoptsOrphans ? Leftovers(logger: logger) : nil
         if configuration.executorMemoryMax != nil { memoryAt = .origin }
@@ -55,8 +58,19 @@ final class ExecutorPool {
     }
 
     var living: [ExecutorProcess] { processes.compactMap { $0?.status == nil ? $0 : nil } }
-    var wakeUp: Instant { processes.reduce(.distantFuture) { min($0, $1?.closeDeadline ?? $0) } }
+    var livingWithDetached: [ExecutorProcess] { living + detached }
+    var wakeUp: Instant {
+        let first = detached.reduce(Instant.distantFuture) { min($0, $1.closeDeadline) }
+        return processes.reduce(first) { min($0, $1?.closeDeadline ?? $0, $1?.detachAt ?? $0) }
+    }
     var helloFields: [Field] { access.helloFields }
+
+    /// Nil for a late event of a process that is gone.
+    func process(of token: UInt64) -> ExecutorProcess? {
+        let generation = Token.generation(token)
+        if let process = self[Token.place(token)], process.generation == generation { return process }
+        return detached.first { $0.generation == generation }
+    }
 
     /// Those that have said what they can do.
     func introduced(_ kind: ExecutorKind) -> [ExecutorProcess] {
@@ -157,7 +171,7 @@ final class ExecutorPool {
     func pause(_ isBlocked: Bool, _ poller: borrowing Poller) {
         guard isBlocked != isPaused else { return }
         isPaused = isBlocked
-        for case let process? in processes { watch(process, writable: !process.output.isEmpty, poller) }
+        for process in livingWithDetached { watch(process, writable: !process.output.isEmpty, poller) }
     }
 
     private func watch(_ process: ExecutorProcess, writable: Bool, _ poller: borrowing Poller) {
@@ -175,7 +189,8 @@ final class ExecutorPool {
     /// Ends the reading. Usually the process is about to end; otherwise it is killed.
     func close(_ process: ExecutorProcess, _ poller: borrowing Poller, now: Instant) {
         guard !process.isClosed else { return }
-        (process.isClosed, process.closeDeadline) = (true, now + Self.endTimeout)
+        process.isClosed = true
+        if !process.isEnding { process.closeDeadline = now + Self.endTimeout }
         do { try poller.unwatch(process.child.descriptors.socket) } catch {
             logger.error("an executor's socket cannot be unwatched", metadata: ["why": "\(error)"])
         }
@@ -184,23 +199,51 @@ final class ExecutorPool {
     // MARK: Ending
 
     /// Asks an idle executor to end by itself, so that exit handlers of its libraries run. It is killed
-    /// after a timeout.
+    /// after a timeout, which a Python executor extends when it begins to end.
     func retire(_ executor: ExecutorIndex, isOutdated: Bool, now: Instant) {
-        guard let process = self[executor] else { return }
+        guard let process = self[executor], !process.isEnding else { return }
         process.isRetired = true
         let isReplaced = isOutdated && !process.isClosed
+        process.isReplaced = isReplaced
         process.closeDeadline = now + (isReplaced ? Limits.replacedExecutorKept : Self.endTimeout)
         process.write(.shutdown, flags: isReplaced ? 1 : 0)
+    }
+
+    /// Takes the slots from processes that end slowly, and returns their executors, which count as dead.
+    func detachSlow(_ core: borrowing WorkerStateMachine, now: Instant) -> [ExecutorIndex] {
+        var freed: [ExecutorIndex] = []
+        for case let process? in processes where process.detachAt <= now {
+            process.detachAt = .distantFuture
+            guard process.status == nil, core.occupiesSlot(process.index) else { continue }
+            guard detached.count < Limits.detachedExecutorsMax else { continue }
+            process.isDetached = true
+            detached.append(process)
+            processes[process.index.int] = nil
+            freed.append(process.index)
+        }
+        return freed
+    }
+
+    /// Kills a process whose `closeDeadline` has come.
+    func killOverdue(_ process: ExecutorProcess) {
+        process.closeDeadline = .distantFuture
+        let why =
+            !process.isEnding
+            ? "it closed its worker's socket and did not end"
+            : process.isHurried
+                ? "it was killed, because its actor was ended during a call and it did not exit at once"
+                : "it was killed, because it did not exit within ISTHMUS_EXIT_TIMEOUT"
+        process.kill(because: why)
     }
 
     /// Kills the processes that should have ended or use too much memory, and returns the news for the core.
     func enforceLimits(_ core: borrowing WorkerStateMachine, now: Instant) -> [Event] {
         var events: [Event] = []
         for case let process? in processes where process.closeDeadline <= now {
-            process.closeDeadline = .distantFuture
-            process.kill(because: "it closed its worker's socket and did not end")
+            killOverdue(process)
             events.append(.executorBroke(process.index))
         }
+        for process in detached where process.closeDeadline <= now { killOverdue(process) }
         guard now >= memoryAt else { return events }
         memoryAt = now + Limits.memoryPollInterval
         guard let limit = configuration.executorMemoryMax, core.attemptCount > 0 else { return events }
@@ -229,8 +272,13 @@ final class ExecutorPool {
             process.status = .signal(9)
         }
         process.explainEnd()
-        startErrors[process.index] =
-            process.fields.isEmpty || process.activity == .nothing ? process.startFailure : nil
+        process.reportTroubleAtEnd(to: logger)
+        if process.isDetached {
+            detached.removeAll { $0 === process }
+        } else {
+            startErrors[process.index] =
+                process.fields.isEmpty || process.activity == .nothing ? process.startFailure : nil
+        }
         close(process, poller, now: now)
         process.closeDeadline = .distantFuture
         do { try poller.unwatch(process.child.descriptors.end) } catch {
@@ -260,35 +308,31 @@ final class ExecutorPool {
         endOrphans()
     }
 
-    func endOrphans() { leftovers?.end(besides: living) }
+    func endOrphans() { leftovers?.end(besides: livingWithDetached) }
 
-    /// Lets idle executors end by themselves. Tracers and the like send their last batch in an exit handler,
-    /// and for a short program with an embedded cluster, that is all that they have.
-    func runExitHandlers(_ core: borrowing WorkerStateMachine, _ poller: borrowing Poller) {
-        guard var ends = try? Poller() else { return }
+    /// Asks all executors to end. Idle Python executors get the time for an orderly end.
+    func askAllToEnd(_ core: borrowing WorkerStateMachine, now: Instant) {
         core.busyExecutors(into: &busy)
         let working = busy.filter { !core.hasIdleHost($0) }
-        var count = 0
-        for process in living where !process.fields.isEmpty && !working.contains(process.index) {
-            let end = process.child.descriptors.end
-            guard (try? ends.watch(end, token: UInt64(end))) != nil else { continue }
-            count += 1
+        for process in living where !process.isEnding {
             process.write(.shutdown)
-            flush(process, poller)
-        }
-        let deadline = MonotonicClock.now + Limits.exitHandlersAtStop
-        while count > 0, MonotonicClock.now < deadline,
-            let ended = try? ends.wait(until: deadline, now: MonotonicClock.now)
-        {
-            for event in ended { try? ends.unwatch(Int32(event.token)) }
-            count -= ended.count
+            guard simulation == nil, !process.fields.isEmpty, !working.contains(process.index) else {
+                continue
+            }
+            // The tasks that a replaced one waits for may never end now.
+            if process.kind == .python, !process.isReplaced {
+                process.beginEnding(now: now)
+            } else {
+                process.closeDeadline = min(process.closeDeadline, now + Limits.exitHandlersAtStop)
+            }
         }
     }
 
     /// Makes sure that no executor, and no process started by one, outlives the worker.
     func killAll() {
         for case let process? in processes { process.kill(because: "its worker ends") }
-        processes.removeAll()
+        for process in detached { process.kill(because: "its worker ends") }
+        (processes, detached) = ([], [])
         leftovers?.endAll()
     }
 
@@ -304,7 +348,7 @@ final class ExecutorPool {
             return link.write(
                 try restarts.take(message, processes, actors: actors, now: now, outdate: outdate))
         }
-        for stale in access.take(try AccessNote(decoding: message), living, answeringOver: link) {
+        for stale in access.take(try AccessNote(decoding: message), livingWithDetached, answeringOver: link) {
             _ = outdate(stale)
         }
     }

@@ -33,6 +33,18 @@ final class ExecutorProcess {
     var failure: String?
     /// Whether it was told to end because the next attempt needs another process.
     var isRetired = false
+    /// Whether it is finalising Python; see `OrderlyEnd.swift`.
+    var isEnding = false
+    /// Whether it was retired, and may first wait for the tasks that it has submitted.
+    var isReplaced = false
+    /// Whether its actor was ended while calls were running.
+    var isHurried = false
+    /// When it gives up its slot, if it is still ending then.
+    var detachAt = Instant.distantFuture
+    /// Whether the core takes it for dead, so that `index` belongs to another process.
+    var isDetached = false
+    /// What was still running when its time to end was over, as reported by itself.
+    var cutOff: String?
     /// Why the worker killed it. This becomes part of the error of the running task.
     var killed: String?
     /// The debuggers that hold it up, by their numbers.

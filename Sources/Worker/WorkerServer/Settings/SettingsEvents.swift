@@ -27,7 +27,7 @@ extension WorkerLoop {
         for process in living where process.kind == .python && replaced.contains(process.environment) {
             absorb(.executorOutdated(process.index))
         }
-        environments.removeUnused(besides: living)
+        environments.removeUnused(besides: executors.livingWithDetached)
     }
 
     /// Gives a Python attempt its environment, for whose packages it may have to wait.

@@ -175,10 +175,33 @@ import Testing
         let file = try await python.open(marker.path, "w")
         try await file.write("kept")
         await python.close()
-        try await eventually("it is written") {
-            try String(contentsOfFile: marker.path, encoding: .utf8) == "kept"
-        }
+        #expect(try String(contentsOfFile: marker.path, encoding: .utf8) == "kept")
         withExtendedLifetime(file) {}
+    }
+
+    @Test(arguments: [true, false])
+    func `An interpreter ends as a script does`(isClosed: Bool) async throws {
+        let marker = Marker()
+        func written() throws -> String { try String(contentsOfFile: marker.path, encoding: .utf8) }
+        try await Build.makeEmbedded(slots: 1).run { client in
+            try await client.python.exec(
+                """
+                import atexit, threading, time
+                f = open("\(marker.path)", "w")
+                f.write("two")
+                def late():
+                    threading.main_thread().join()
+                    # Longer than the grace of a call, and than a cluster takes to end.
+                    time.sleep(1.2)
+                    f.write(" thread")
+                threading.Thread(target=late).start()
+                atexit.register(lambda: f.write(" handler"))
+                """)
+            guard isClosed else { return }
+            await client.python.close()
+            #expect(try written() == "two thread handler")
+        }
+        #expect(try written() == "two thread handler")
     }
 
     @Test func `A cancelled coroutine stops`() async throws {

@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import _isthmus
 from isthmus_bridge import endings, executor, state
+from isthmus_bridge.debugging import script_relay
 from isthmus_bridge.drivers import current, limits, notes, run_folder, written
-from isthmus_bridge.runtime import client_features
+from isthmus_bridge.runtime import client_features, finalization
 from isthmus_bridge.shipping.modules import MODULES, WORKING
 from isthmus_bridge.shipping.sessions import PLANNED, tenants
 
@@ -49,7 +50,7 @@ class DriverExecutor(executor.Executor):
 
     def serve(self) -> None:
         """See `Executor`."""
-        while (work := _isthmus.next()) is not None:
+        while not self._last_words and (work := _isthmus.next()) is not None:
             self.handle(*work)
 
     def _call(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
@@ -57,6 +58,7 @@ class DriverExecutor(executor.Executor):
             self._notes = notes.create(os.environ[current.FOLDER])
             _await_clean_up()
             _prepare_environment(self._notes)
+            script_relay.start()
             _announce()
             if _isthmus.run_command(_CommandNotes(self._notes)):
                 raise state.RestoreError(_ENDED)
@@ -85,14 +87,17 @@ class DriverExecutor(executor.Executor):
         if self._actor_of is not None:
             super()._finish(status, reason, detail, parts, neutral)
             return
+        words = _ENDED
         if status in {endings.VALUE, endings.EXCEPTION} and self._notes is not None:
             while client_features.when_replaced:
                 client_features.when_replaced.pop()()
-            self._notes.unlink(missing_ok=True)
             # As at the end of a program. Ray, for one, now prints the last output of its workers.
+            finalization.join_threads()
+            self._notes.unlink(missing_ok=True)
             atexit._run_exitfuncs()
             self._flush()
             _report_changes()
+            words = finalization.ENDING + "its driver has ended"
         if metrics := sys.modules.get("isthmus_bridge.runtime.metric_reports"):
             metrics.reporter.flush()
         try:
@@ -100,7 +105,7 @@ class DriverExecutor(executor.Executor):
         finally:
             # Not even an interrupt may leave this process to another driver.
             if _isthmus.running() is None:
-                self._request_replacement(state.RestoreError(_ENDED))
+                self._request_replacement(state.RestoreError(words))
 
 
 def main() -> None:

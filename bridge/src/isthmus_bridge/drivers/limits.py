@@ -14,7 +14,7 @@ CLEAN_UP_SECONDS: Final = 60.0
 RESTART_SECONDS: Final = 2.0
 """The least time between two starts of a driver worker."""
 STOP_SECONDS: Final = 5.0
-"""A worker whose standard input has ended takes at most 2 s."""
+"""A worker whose standard input has ended takes at most 2 s, unless its executors are slow to exit."""
 REVOKED_AT_ONCE: Final = 1_000
 """The ids in one message to Celery's workers."""
 DASK_FILES_BYTES_MAX: Final = 256 << 20

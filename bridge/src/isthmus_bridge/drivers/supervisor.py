@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from isthmus_bridge.drivers import current, limits, notes
+from isthmus_bridge.runtime import finalization
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -124,7 +125,7 @@ def _serve(command: list[str], folder: str, cleaners: ThreadPoolExecutor, *, own
         while worker.poll() is None and not select.select([sys.stdin], [], [], limits.LOOK_SECONDS)[0]:
             sweep()
     try:
-        worker.communicate(timeout=limits.STOP_SECONDS)
+        worker.communicate(timeout=finalization.timeout() + 2 * limits.STOP_SECONDS)
     except subprocess.TimeoutExpired:
         worker.kill()
     if owns_engine:

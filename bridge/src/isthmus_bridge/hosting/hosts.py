@@ -11,7 +11,7 @@ import _isthmus
 from isthmus_bridge import actors, calls
 from isthmus_bridge.actors import resident
 from isthmus_bridge.hosting.house import House, Loaded, Loader
-from isthmus_bridge.runtime import guests, work
+from isthmus_bridge.runtime import finalization, guests, work
 
 if TYPE_CHECKING:
     from isthmus_bridge.hosting.checkpoints import Checkpoints
@@ -117,8 +117,11 @@ class Host:
         except Exception as error:
             _report(error)
 
-    def end(self) -> None:
-        """The host has ended. Its outcome is already decided, so errors are only printed."""
+    def end(self) -> bool:
+        """The host has ended. Its outcome is already decided, so errors are only printed.
+
+        Returns whether the exit of the process stands for that outcome.
+        """
         try:
             self._stop()
             while guests.host.actions:
@@ -129,7 +132,10 @@ class Host:
             guests.host.actions.clear()
             guests.host.concurrent = None
             guests.host.attempt, guests.host.actor, guests.host.is_serial = None, None, False
+            if resident.instance is not None:
+                finalization.order_young_objects()
             resident.instance = resident.around = resident.bind = self._checkpoints = None
+        return resident.ends_with_process
 
 
 def _report(error: Exception) -> None:

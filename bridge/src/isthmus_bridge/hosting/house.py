@@ -11,8 +11,9 @@ import _isthmus
 from isthmus_bridge import calls, endings
 from isthmus_bridge._limits import FAILURE_OUTPUT_BYTES_MAX, OUTPUT_BYTES_PER_TASK_MAX
 from isthmus_bridge.cancellation import TaskCancelled
-from isthmus_bridge.runtime import guests, programs, work
+from isthmus_bridge.runtime import finalization, guests, programs, work
 from isthmus_bridge.runtime.guests import Guest
+from isthmus_bridge.state import RestoreError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -79,6 +80,8 @@ class House:
         if not ticket:
             if kind == work.HOST_ENDS:
                 self.is_over = True
+            elif kind in {work.SHUTDOWN, work.REPLACED}:
+                self._shut_down(item)
             else:
                 self.loader.handle(*item)
             return None
@@ -95,6 +98,15 @@ class House:
                 ending = endings.of_error(error)
         self.finish(guest, ending)
         return None
+
+    def _shut_down(self, item: work.Work) -> None:
+        if self.guests:
+            # They must end as lost, and not with the error that stopping them would cause.
+            finalization.exit_here(finalization.SHUTDOWN)
+        self.is_over = True
+        # The executor remembers the request. An event loop would only log the exception.
+        with contextlib.suppress(RestoreError):
+            self.loader.handle(*item)
 
     def finish(self, guest: Guest, ending: endings.Ending) -> None:
         """Report the outcome, unless another thread has done so."""

@@ -75,6 +75,8 @@ class _Pool:
         return True
 
     def _work(self) -> None:
+        # The threads that a task starts inherit this. Python has already noted not to wait for this one.
+        threading.current_thread()._daemonic = False  # type: ignore[attr-defined]
         while True:
             try:
                 job = self._jobs.get(timeout=THREAD_IDLE_SECONDS)

@@ -7,18 +7,22 @@ is loaded when a task first needs it.
 from __future__ import annotations
 
 import importlib
+import threading
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import AbstractContextManager
 
-__all__ = ["CheckpointStore", "ClientFeatures", "hooks", "load", "when_replaced"]
+__all__ = ["CheckpointStore", "ClientFeatures", "executor_ends", "hooks", "load", "when_replaced"]
 
 _PROVIDER: Final = "isthmus._for_bridge"
 
 when_replaced: Final[list[Callable[[], None]]] = []
 """Added by the client: waits for the tasks that this executor has submitted, which would end with it."""
+
+executor_ends: Final = threading.Event()
+"""Once it is set, those tasks end with the executor: they may need its slot, or a cluster that is ending."""
 
 
 class CheckpointStore(Protocol):

@@ -337,6 +337,10 @@ ENGINE_VALUE_SECONDS: Final = 15.0
 #: How often this log is checked.
 START_LOOK_SECONDS: Final = 0.5
 STOP_SECONDS: Final = 5.0
+#: What a cluster may take to end beyond the time for the exit of its executors. It ends by force before.
+STOP_OVERTIME_SECONDS: Final = 10.0
+#: How soon a client that waits for the end of its cluster notices an interrupt.
+STOP_LOOK_SECONDS: Final = 0.02
 #: Folders of killed clients that are removed when an embedded cluster starts.
 SWEPT_FOLDERS_MAX: Final = 64
 #: How long `shutdown(cancel_futures=True)` waits until the scheduler has received all submitted tasks.

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 import cloudpickle
 
 from .. import _current
+from .._base import limits
 from .._base.folder import FolderWatch
 from .._code.shipment import Shipment
 from .._code.stale import StaleWatch
@@ -81,7 +82,13 @@ class Connection:
             engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
             engine.link.quote_log = cluster.quoted_log
             # Whoever has stopped a task expects its own tasks to end too.
-            engine.when_closed(lambda: cluster.stop(warns=not engine.link.has_given_up))
+            engine.when_closed(
+                lambda: cluster.stop(
+                    warns=not engine.link.has_given_up,
+                    # Only an interrupt shortens the engine's patience.
+                    is_patient=lambda: engine.patience == limits.CLOSE_CALLS_SECONDS,
+                )
+            )
             engine.shares_files = cluster.shares_files
         self._start(submitter, shipment)
 

@@ -24,9 +24,11 @@ import sysconfig
 import threading
 import time
 import weakref
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import IO, Final
+
+from isthmus_bridge.runtime import finalization
 
 from .._base import limits
 from .._base.folder import working_directory
@@ -39,6 +41,7 @@ _LOG_TAIL_BYTES: Final = 4_000
 #: Matches a line of the log with level "error".
 _ERROR: Final = re.compile(r"^\S+ error ", re.MULTILINE)
 _DROPPED: Final = "tasks are dropped with the process of the task that submitted them"
+_UNCLEAN_END: Final = re.compile(r'\S+ warning \S+ an executor did not end cleanly .*?why=(".*")\n')
 #: The number of the system call, which is the same on x86-64 and on Arm.
 _PIDFD_OPEN: Final = 434
 
@@ -300,17 +303,23 @@ class Cluster:
         self.process.wait()
         return f"the embedded cluster {self._exit_description()}{self.quoted_log()}"
 
-    def stop(self, *, warns: bool = False) -> None:
-        """End the child and remove its folder. May be called again. `warns` logs if tasks were dropped."""
+    def stop(self, *, warns: bool = False, is_patient: Callable[[], bool] = lambda: False) -> None:
+        """End the child and remove its folder. May be called again. `warns` logs if tasks were dropped.
+
+        While `is_patient`, the executors get their time for threads and exit handlers.
+        """
         self._stopped.set()
         process = self.process
         if process.stdin is not None:
             process.stdin.close()
-        try:
-            process.wait(limits.STOP_SECONDS)
-        except subprocess.TimeoutExpired:
+        if not self._await_end(is_patient):
             process.kill()
             process.wait()
+            logging.getLogger("isthmus").warning(
+                "the embedded cluster was killed, because it did not end in time; threads and exit handlers "
+                "of its tasks may have been cut off"
+            )
+        self._repeat_unclean_ends()
         if process.stdout is not None:
             process.stdout.close()
         if self.descriptor >= 0:
@@ -323,6 +332,25 @@ class Cluster:
             )
         shutil.rmtree(self.directory, ignore_errors=True)
         _running_clusters.discard(self)
+
+    def _await_end(self, is_patient: Callable[[], bool]) -> bool:
+        began, patience = time.monotonic(), finalization.timeout() + limits.STOP_OVERTIME_SECONDS
+        # `Popen.wait` with a timeout sleeps in growing steps.
+        poller = select.poll()
+        if self.descriptor >= 0:
+            poller.register(self.descriptor, select.POLLIN)
+        while self.process.poll() is None:
+            if time.monotonic() - began >= (patience if is_patient() else limits.STOP_SECONDS):
+                return False
+            poller.poll(1_000 * limits.STOP_LOOK_SECONDS)
+        return True
+
+    def _repeat_unclean_ends(self) -> None:
+        """The user does not see the cluster's own log."""
+        with contextlib.suppress(OSError), self.log.open(errors="replace") as log:
+            for found in filter(None, map(_UNCLEAN_END.fullmatch, log)):
+                why = json.loads(found[1])
+                logging.getLogger("isthmus").warning("an executor did not end cleanly: %s", why)
 
     def _give_up(self, words: str) -> None:
         message = f"the embedded cluster {words}{self.quoted_log()}"

@@ -34,6 +34,8 @@ def _has_own_threads() -> bool:
 
 def _finish_at_exit() -> None:
     """Let unfinished tasks finish when a program ends without `shutdown`, like concurrent.futures."""
+    if client_features.executor_ends.is_set():
+        return
     # Detached clients come first, because their cluster may end with another client.
     engines = sorted(live, key=lambda engine: not engine.ledger.detached)
     has_threads = _has_own_threads()

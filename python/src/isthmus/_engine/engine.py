@@ -417,7 +417,7 @@ class Engine:
         self._thread = None
 
     def _leave(self) -> None:
-        """The executor ends without waiting for threads. Say goodbye, so that the session does not linger."""
+        """The executor ends without waiting for tasks. Say goodbye, so that the session does not linger."""
         with self.ledger.link_lock:
             self.link.close()
 
