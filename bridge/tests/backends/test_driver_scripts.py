@@ -97,10 +97,10 @@ def test_the_stack_of_a_script_that_takes_all_signals(driving, tmp_path):
 
 
 def test_the_stack_of_a_script_that_holds_the_gil(driving, tmp_path):
-    future = driving.submit(script(tmp_path, "def spin(): sum(range(10**14))\nbegin(); spin()"))
+    future = driving.submit(script(tmp_path, "def maß_数(): sum(range(10**14))\nbegin(); maß_数()"))
     try:
-        stack = stack_with(future, "in spin")
-        assert stack.index("holds the GIL") < stack.index("in <module>") < stack.index("in spin")
+        stack = stack_with(future, "in maß_数")
+        assert stack.index("holds the GIL") < stack.index("in <module>") < stack.index("in maß_数")
         assert is_alive(*starts(tmp_path))
     finally:
         future.cancel(running=True)

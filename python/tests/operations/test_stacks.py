@@ -134,6 +134,18 @@ def test_so_does_the_death_of_an_executor(cluster, number):
     assert names("".join(traceback.format_exception(error))) == ["outer", "dies"]
 
 
+def test_stacks_spell_names_that_are_not_ascii(cluster):
+    def calls(function):
+        # A backslash, a control character and an undecodable byte are shown as `faulthandler` does.
+        exec(compile("def größe_数(): f()\ngröße_数()", "/maß😀\\x41\x85\udcff.py", "exec"), {"f": function})
+
+    frame = r'File "/maß😀\x41\x85\udcff.py", line 1, in größe_数'
+    error = cluster.options(idempotent=False).submit(calls, os.abort).exception(60)
+    assert frame in str(error.__cause__)
+    with running(cluster, calls, holds_gil) as future:
+        assert frame in stack_with(future, "in holds_gil")
+
+
 @pytest.mark.timing
 def test_a_timeout_shows_the_coroutines_of_a_loop_that_the_task_runs(cluster):
     error = cluster.options(timeout=2).submit(lambda: asyncio.run(awaits())).exception(60)

@@ -193,7 +193,7 @@ def test_what_a_debugger_has_changed_is_not_cached(run, tmp_path):
 def test_the_prompt_appears_although_all_output_is_redirected(run, remote):
     redirect = "import os; [os.dup2(os.open(os.devnull, os.O_WRONLY), one) for one in (1, 2)]"
     terminal = run("exit(client.submit(f, 1).result())", connect=f"{redirect}; {remote.connect}")
-    assert "not available in a task" in converse(terminal, "interact", "c")[1]
+    assert "42" in converse(terminal, "6 * 7", "c")[1]
     assert terminal.ended() == 3
 
 

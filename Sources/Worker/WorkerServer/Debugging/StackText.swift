@@ -27,7 +27,7 @@ enum StackText {
         if threads.isEmpty { return nil }
         let title = threads.count == 1 ? "Stack" : "One of the threads in the task's process"
         let lines = threads.reversed().flatMap { thread in
-            ["\(title) (most recent call last):"] + thread.frames.map(asInTraceback)
+            ["\(title) (most recent call last):"] + thread.frames.map { unescaped(asInTraceback($0)) }
         }
         return lines.joined(separator: "\n")
     }
@@ -35,6 +35,20 @@ enum StackText {
     private static func asInTraceback(_ frame: Substring) -> String {
         guard let gap = frame.ranges(of: " in ").last else { return String(frame) }
         return "\(frame[..<gap.lowerBound]),\(frame[gap.lowerBound...])"
+    }
+
+    /// `faulthandler` writes only ASCII. Control characters and undecodable bytes keep their escapes.
+    private static func unescaped(_ frame: String) -> String {
+        let parts = frame.split(separator: "\\", omittingEmptySubsequences: false)
+        return parts.dropFirst().reduce(String(parts[0])) { text, part in
+            let length = ["x": 2, "u": 4, "U": 8][part.prefix(1)] ?? 0
+            let digits = part.dropFirst().prefix(length)
+            guard digits.count == length, digits.allSatisfy(\.isHexDigit),
+                let scalar = UInt32(digits, radix: 16).flatMap({ Unicode.Scalar($0) }),
+                !scalar.isASCII, scalar.properties.generalCategory != .control
+            else { return "\(text)\\\(part)" }
+            return "\(text)\(scalar)\(part.dropFirst(1 + length))"
+        }
     }
 
     /// The state of an executor's first thread says little, because others may run its tasks.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 import time
 from typing import TYPE_CHECKING, Final
 
@@ -12,20 +11,16 @@ from isthmus_bridge.debugging import messages, stacks
 from isthmus_bridge.runtime import guests
 
 if TYPE_CHECKING:
-    from types import FrameType
-
     from isthmus_bridge.runtime.guests import Attempt
 
 #: A thread that is to stop gets its exception only between two waits.
-_POLL_SECONDS: Final = 0.02
-_ENDED: Final = (messages.REFUSED, "its task has ended")
+POLL_SECONDS: Final = 0.02
+ENDED: Final = "its task has ended"
+_WITHOUT_TASK: Final = "it is in an initializer, a child process or a thread without a task"
+_EXECUTOR: Final = os.getpid()
 
 _answers: Final[dict[int, list[tuple[int, str]]]] = {}
 """For each debugger that has paused its task, what it has received."""
-
-
-class Unanswered(BaseException):
-    """Nobody answers the debugger, for the reason in the message. pdb would catch an `Exception`."""
 
 
 def receive(data: bytes) -> None:
@@ -44,65 +39,42 @@ def is_paused() -> bool:
     return bool(_answers)
 
 
-def report_passed(frame: FrameType, reason: object) -> None:
-    """Say in the task's output that it has not stopped."""
-    print(f"isthmus: passed the breakpoint at {_place(frame)}, because {reason}", file=sys.stderr)
+def is_in_executor() -> bool:
+    """False in a forked child, which must not use the connection to the worker."""
+    return os.getpid() == _EXECUTOR
 
 
-def _place(frame: FrameType) -> str:
-    return f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
+class Link:
+    """Carries the messages of one `Console` through the worker. Without an attempt, it refuses."""
 
-
-class Console:
-    """The terminal of a task's client, as the input and output of pdb."""
-
-    encoding = "utf-8"
-
-    def __init__(self, attempt: Attempt) -> None:
-        self.attempt = attempt
+    def __init__(self, attempt: Attempt | None) -> None:
+        self._attempt = attempt
         self._number = int.from_bytes(os.urandom(8), "little")
-        self._output: list[str] = []
+        self._answers = [(messages.REFUSED, _WITHOUT_TASK)]
 
-    def pause(self, frame: FrameType) -> None:
-        """Pause the time limits until `resume`, which must follow. Raises `Unanswered`."""
-        if self._number not in _answers:
-            _answers[self._number] = []
-            self.ask(messages.PAUSED, _place(frame))
+    def tell(self, kind: int, text: str) -> None:
+        """Send a message."""
+        if self._attempt is None:
+            return
+        if kind == messages.PAUSED:
+            self._answers = _answers[self._number] = []
+        elif kind in (messages.STEPPING, messages.CONTINUED):
+            # A thread that the task has left behind may still be at the prompt.
+            _answers.pop(self._number, []).append((messages.REFUSED, ENDED))
+        elif self._answers:
+            # A refusal has come before this question.
+            return
+        _isthmus.send_debug(messages.encode(kind, self._attempt, self._number, text))
 
-    def resume(self, *, keeps_turn: bool = False) -> None:
-        """The task goes on."""
-        # A thread that the task has left behind may still be at the prompt.
-        _answers.pop(self._number, []).append(_ENDED)
-        kind, text = (messages.STEPPING, "") if keeps_turn else (messages.CONTINUED, self._take_output())
-        _isthmus.send_debug(messages.encode(kind, self.attempt, self._number, text))
+    def answer(self) -> tuple[int, str] | None:
+        """The answer to the last message, if it has come. A refusal answers all until the next pause."""
+        if not self._answers:
+            return None
+        return self._answers[0] if self._answers[0][0] == messages.REFUSED else self._answers.pop(0)
 
-    def ask(self, kind: int, text: str) -> str:
-        """Wait for the answer to a message. Raises `Unanswered`."""
-        answers = _answers.get(self._number, [_ENDED])
-        if not answers:
-            _isthmus.send_debug(messages.encode(kind, self.attempt, self._number, text))
-        while not answers:
-            time.sleep(_POLL_SECONDS)
-        if answers[0][0] == messages.REFUSED:
-            raise Unanswered(answers[0][1])
-        return answers.pop(0)[1]
-
-    def readline(self) -> str:
-        """Show the output, and return the next command."""
-        return self.ask(messages.PROMPT, self._take_output())
-
-    def write(self, text: str) -> int:
-        """The text is shown with the next prompt."""
-        self._output.append(text)
-        return len(text)
-
-    def flush(self) -> None:
-        """See `write`."""
-
-    def isatty(self) -> bool:
-        """The client may be a notebook, so pagers and colours stay off."""
-        return False
-
-    def _take_output(self) -> str:
-        text, self._output = "".join(self._output), []
-        return text
+    def ask(self, kind: int, text: str) -> tuple[int, str]:
+        """Send a message, and wait for its answer."""
+        self.tell(kind, text)
+        while (answer := self.answer()) is None:
+            time.sleep(POLL_SECONDS)
+        return answer

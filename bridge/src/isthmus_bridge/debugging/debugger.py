@@ -1,189 +1,196 @@
-"""pdb inside a task, with its prompt at the task's client."""
+"""Lets every debugger that derives from `pdb.Pdb` talk to the task's client, or go on if nobody is there.
+
+This needs no executor, so a driver's script uses it too. It does not import `pdb`, which takes long.
+"""
 
 from __future__ import annotations
 
-import bdb
-import linecache
-import pdb  # noqa: T100 - this module is the debugger
+import contextlib
+import os
 import sys
-import threading
-from typing import TYPE_CHECKING, Any, Final, cast
+import types
+from typing import TYPE_CHECKING, Any
 
-import _isthmus
-from isthmus_bridge import cancellation
-from isthmus_bridge.debugging import messages
-from isthmus_bridge.debugging.channel import Console, Unanswered, report_passed
-from isthmus_bridge.debugging.frames import is_of_bridge
-from isthmus_bridge.runtime import guests, task_end
+from isthmus_bridge.debugging import streams
+from isthmus_bridge.debugging.console import Console, Link, Unanswered
 
 if TYPE_CHECKING:
+    from collections.abc import Coroutine, Generator, Iterator
+    from pdb import Pdb as _Base
     from types import FrameType
-
-#: Modules outside the bridge that call the code of a task.
-_CALLERS: Final = ("asyncio.events", "isthmus._streams.producer")
-
-_debuggers: Final[dict[tuple[guests.Attempt, int], Debugger]] = {}
-"""By attempt and thread, until the attempt ends. A further `breakpoint()` keeps its turn and its settings."""
+else:
+    _Base = object
 
 
-def current_attempt() -> guests.Attempt | None:
-    """The attempt that the calling code belongs to."""
-    if guests.host.attempt is not None:
-        return guests.attempt(_isthmus.running)
-    return cancellation.inner[-1] if cancellation.inner else _isthmus.running()
+class Session:
+    """What the debuggers of one thread have in common."""
+
+    def __init__(self, link: Link) -> None:
+        self.console = Console(link)
+        self.process = os.getpid()
+        self.passed: set[str] = set()
+        """The places where nobody has answered, so that one in a loop is reported only once."""
+        self.is_stopped = self.has_ended = False
 
 
-def start(frame: FrameType, attempt: guests.Attempt | None, header: str | None, commands: list[str]) -> bool:
-    """Stop in this frame. Returns false if nobody would answer."""
-    if attempt is None:
-        report_passed(frame, "it is in an initializer, a child process or a thread without a task")
-        return False
-    key = attempt, threading.get_ident()
-    debugger = _debuggers.get(key)
-    if debugger is None:
-        debugger = _debuggers[key] = Debugger(Console(attempt))
-        task_end.add(attempt, lambda _: _debuggers.pop(key).end())
-    return debugger.enter(frame, header, commands)
+def install(pdb: Any, mixin: type[Debugger]) -> None:
+    """Replace the class that the functions of `pdb` create, and that other debuggers derive from."""
+    pdb.Pdb = type("Pdb", (mixin, pdb.Pdb), {"__module__": pdb.__name__, "__doc__": pdb.Pdb.__doc__})
 
 
-class Debugger(pdb.Pdb):
-    """Stays within its task: the same thread also runs the executor's loop, and other tasks."""
+class Debugger(_Base):
+    """A mixin for `pdb.Pdb`. It leaves a debugger alone that does not read standard input.
 
-    def __init__(self, console: Console) -> None:
-        stream = cast("Any", console)
-        super().__init__(stdin=stream, stdout=stream, nosigint=True, readrc=False)
-        # Breakpoints are kept in a class, so this one has inherited those of other tasks.
-        self.breaks = {}
-        self._console = console
-        self._own_breakpoints: list[bdb.Breakpoint] = []
-        self._fetched: set[str] = set()
-        #: The frames of the task at its last `breakpoint()`.
-        self._frames: list[FrameType] = []
-        self._outer_tracer: Any = None
-        #: Why the client has refused a prompt. Asking again in each round of a loop would take long.
-        self._refusal = ""
-        self._is_stepping = self._has_ended = self._is_at_prompt = False
+    Its names begin with `_isthmus`, because the subclasses of other packages share them.
+    """
 
-    def enter(self, frame: FrameType, header: str | None, commands: list[str]) -> bool:
-        """See `start`."""
-        if self._is_at_prompt:
-            self.message("isthmus: a breakpoint() in a command of the debugger does not stop")
-            return True
-        if self._refusal:
-            report_passed(frame, self._refusal)
-            return False
-        try:
-            self._console.pause(frame)
-        except Unanswered as reason:
-            self._console.resume()
-            report_passed(frame, reason)
-            return False
-        # Before Python 3.13, pdb stops only at the next line, and the rest of this one may take long.
-        self._console.resume(keeps_turn=True)
-        self._frames = _task_frames(frame)
-        if header is not None:
-            self.message(header)
-        self.cmdqueue += commands
-        if sys.gettrace() != self.trace_dispatch:
-            self._outer_tracer = sys.gettrace()
-        self.set_trace(frame)
-        return True
+    #: Of the call of `set_trace`. Before Python 3.13, pdb stops only at the line after it.
+    _isthmus_place = ""
 
-    def end(self) -> None:
-        """The task has ended. Any thread may call this."""
-        self._has_ended = True
-        self._console.resume()
-        self._clear_breakpoints()
-        self._frames = []
-        for name in self._fetched:
-            linecache.cache.pop(name, None)
-        # The executor's own frames live on, and would keep those of the task alive through this object.
-        for frame, flags in vars(self).pop("frame_trace_lines_opcodes", {}).items():
-            frame.f_trace_lines, frame.f_trace_opcodes = flags
-        self.stopframe = self.returnframe = None
+    def set_trace(self, frame: FrameType | None = None, **options: Any) -> None:
+        """Enter the debugger at this frame, or at that of the caller."""
+        frame = frame or sys._getframe(1)
+        if self._isthmus_may_stop(frame):
+            self._isthmus_place = _place(frame)
+            super().set_trace(frame, **options)
 
-    def trace_dispatch(self, frame: FrameType, event: str, arg: Any) -> Any:
-        """Ignore all frames but those of the task."""
-        if self._has_ended:
-            frame.f_trace = None
-            if sys.gettrace() == self.trace_dispatch:
-                sys.settrace(self._outer_tracer)
-            return None
-        if not self._is_of_task(frame):
-            return None
-        return super().trace_dispatch(frame, event, arg)
+    if sys.version_info >= (3, 14):
+
+        async def set_trace_async(self, frame: FrameType | None = None, **options: Any) -> None:
+            """Like `set_trace`, but commands may use `await`."""
+            frame = frame or sys._getframe(1)
+            if self._isthmus_may_stop(frame):
+                await super().set_trace_async(frame, **options)
+
+        def _exec_await(self, *args: Any) -> None:
+            super()._exec_await(*args)
+            self.async_awaitable: Any = self._isthmus_await(self.async_awaitable)
+
+    def user_line(self, frame: FrameType) -> None:
+        """Older versions of pdb run the `commands` of a breakpoint here, outside of `interaction`."""
+        with self._isthmus_stop(frame, None):
+            super().user_line(frame)
 
     def interaction(self, frame: FrameType | None, traceback: Any) -> None:
-        """Run the commands of one stop."""
-        assert frame is not None, "only a post-mortem has no frame"
-        self._is_stepping = self._is_at_prompt = True
-        try:
-            self._console.pause(frame)
-            self._fetch_sources(frame)
+        """Run the commands of one stop. A post-mortem has no frame."""
+        with self._isthmus_stop(frame, traceback):
             super().interaction(frame, traceback)
-        except Unanswered as reason:
-            report_passed(frame, reason)
-            self._refusal = str(reason)
-            self._clear_breakpoints()
-            self.set_continue()
-        finally:
-            self._is_at_prompt = False
-            self.forget()
-            self._console.resume(keeps_turn=self._is_stepping and not self.quitting)
 
-    def set_continue(self) -> None:
-        """Give up the turn, unless the user has set a breakpoint to run to."""
-        super().set_continue()
-        self._is_stepping = bool(self.breaks)
-        if not self.breaks:
-            # That may be a tool for coverage, or the debugger of another coroutine.
-            sys.settrace(self._outer_tracer)
+    def cmdloop(self, intro: Any = None) -> None:
+        """A subclass may have an `interaction` of its own."""
+        with self._isthmus_stop(getattr(self, "curframe", None), None):
+            super().cmdloop(intro)
 
-    def do_interact(self, arg: str) -> None:  # noqa: ARG002 - the signature of pdb
-        """This command is not available in a task. Type Python statements at this prompt instead."""
-        self.error(str(self.do_interact.__doc__))
+    def message(self, *args: Any, **options: Any) -> None:
+        """Some messages come before their stop, such as `--Return--`."""
+        with self._isthmus_streams(self._isthmus_session()):
+            super().message(*args, **options)
 
-    def set_break(self, *args: Any, **options: Any) -> Any:
-        """Note the breakpoint, which ends with the task."""
-        problem = super().set_break(*args, **options)
-        if problem is None:
-            self._own_breakpoints.append(cast("bdb.Breakpoint", bdb.Breakpoint.bpbynumber[-1]))
-        return problem
+    def error(self, *args: Any, **options: Any) -> None:
+        """A command with `await` fails between two stops."""
+        with self._isthmus_streams(self._isthmus_session()):
+            super().error(*args, **options)
 
-    def get_stack(self, f: FrameType | None, t: Any) -> tuple[list[tuple[FrameType, int]], int]:
-        """Leave the executor out of `where` and `up`."""
-        stack, current = super().get_stack(f, t)
-        hidden = next((place for place, (frame, _) in enumerate(stack) if frame in self._frames), 0)
-        return stack[hidden:], current - hidden
+    def _isthmus_find_session(self) -> Session:
+        """That of the calling code."""
+        raise NotImplementedError
 
-    def _is_of_task(self, frame: FrameType | None) -> bool:
-        if frame is None or is_of_bridge(frame):
-            return False
-        while frame is not None and frame not in self._frames:
-            if frame.f_globals.get("__package__") == __package__:
-                return False
-            frame = frame.f_back
-        return frame is not None
+    def _isthmus_prepare(self, session: Session, frames: list[FrameType]) -> None:
+        """Called before the commands of a stop, with the frames that it may show."""
 
-    def _clear_breakpoints(self) -> None:
-        for point in self._own_breakpoints:
-            if point in bdb.Breakpoint.bpbynumber:
-                point.deleteMe()
+    def _isthmus_pass(self) -> None:
+        """Go on without stopping again."""
+        self.cmdqueue.clear()
         self.breaks = {}
+        if self.mainpyfile:
+            # `python -m pdb` would start its program again and again.
+            self.do_quit("")
+        else:
+            self.set_continue()
 
-    def _fetch_sources(self, frame: FrameType) -> None:
-        """The cells of a notebook, and a script on another machine, exist only at the client."""
-        for name in {one.f_code.co_filename for one in _task_frames(frame)} - self._fetched:
-            if not linecache.getlines(name):
-                self._fetched.add(name)
-                if source := self._console.ask(messages.SOURCE_REQUEST, name):
-                    linecache.cache[name] = (len(source), None, source.splitlines(keepends=True), name)
+    def _isthmus_input(self) -> Any:
+        return sys.stdin if self.use_rawinput else self.stdin
+
+    def _isthmus_session(self) -> Session | None:
+        return self._isthmus_find_session() if streams.is_standard_input(self._isthmus_input()) else None
+
+    def _isthmus_may_stop(self, frame: FrameType) -> bool:
+        session = self._isthmus_session()
+        return session is None or _place(frame) not in session.passed
+
+    @types.coroutine
+    def _isthmus_await(self, command: Coroutine[Any, Any, Any]) -> Generator[Any, Any, None]:
+        """The command has the console, but not the other coroutines that run while it waits."""
+        step: Any = command.send
+        value = None
+        while True:
+            with self._isthmus_streams(self._isthmus_session()):
+                try:
+                    awaited = step(value)
+                except StopIteration:
+                    return
+            try:
+                step, value = command.send, (yield awaited)
+            except BaseException as error:
+                step, value = command.throw, error
+
+    @contextlib.contextmanager
+    def _isthmus_streams(self, session: Session | None) -> Iterator[None]:
+        if session is None:
+            yield
+            return
+        stdin, stdout = self.stdin, self.stdout
+        session.console.watch(self._isthmus_input())
+        with streams.leading_to(session.console):
+            self.stdin = streams.routed(stdin)
+            if self.use_rawinput or streams.is_standard_output(stdout):
+                self.stdout = streams.routed(stdout)
+            try:
+                yield
+            finally:
+                self.stdin, self.stdout = stdin, stdout
+
+    @contextlib.contextmanager
+    def _isthmus_stop(self, frame: FrameType | None, traceback: Any) -> Iterator[None]:
+        session = self._isthmus_session()
+        if session is None or session.is_stopped:
+            with self._isthmus_streams(session):
+                yield
+            return
+        console, frames = session.console, _frames(frame, traceback)
+        console.place = self._isthmus_place or (_place(frame or frames[-1]) if frames else "its prompt")
+        self._isthmus_place = ""
+        session.is_stopped, keeps_turn = True, False
+        try:
+            self._isthmus_prepare(session, frames)
+            with self._isthmus_streams(session):
+                yield
+            is_tracing = frame is not None and not getattr(self, "quitting", True)
+            is_stepping = is_tracing and (self.stoplineno != -1 or self.returnframe is not None)
+            if not is_stepping:
+                console.flush()
+            keeps_turn = is_stepping or (is_tracing and bool(self.breaks))
+        except Unanswered as reason:
+            if console.place not in session.passed:
+                session.passed.add(console.place)
+                print(f"isthmus: passed the breakpoint at {console.place}, because {reason}", file=sys.stderr)
+            self.forget()
+            if frame is not None:
+                self._isthmus_pass()
+        finally:
+            session.is_stopped = False
+            console.resume(keeps_turn=keeps_turn)
 
 
-def _task_frames(frame: FrameType | None) -> list[FrameType]:
-    """This frame and its callers, up to where the bridge or an event loop has called the task."""
-    frames = []
-    while frame is not None and not is_of_bridge(frame) and frame.f_globals.get("__name__") not in _CALLERS:
-        frames.append(frame)
-        frame = frame.f_back
+def _place(frame: FrameType) -> str:
+    return f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
+
+
+def _frames(frame: FrameType | None, traceback: Any) -> list[FrameType]:
+    """This frame, followed by those of the traceback or exception."""
+    frames = [] if frame is None else [frame]
+    entry = getattr(traceback, "__traceback__", traceback)
+    while entry is not None:
+        frames.append(entry.tb_frame)
+        entry = entry.tb_next
     return frames

@@ -1,4 +1,4 @@
-"""Prepares an executor to tell its stacks, and to send `breakpoint()` to the task's client."""
+"""Prepares an executor to tell its stacks, and to connect debuggers with the task's client."""
 
 from __future__ import annotations
 
@@ -8,24 +8,16 @@ import functools
 import os
 import signal
 import sys
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import _isthmus
 from isthmus_bridge.debugging import channel
 from isthmus_bridge.runtime.after_import import after_import
 
-if TYPE_CHECKING:
-    from types import FrameType
-
 #: A real-time signal that libraries do not use. Only a child process gets it; see `cpython_raise_in_child`.
 _DUMP_SIGNAL: Final = signal.NSIG - 8
 #: `faulthandler.enable` covers only the signals of crashes.
 _FATAL_SIGNALS: Final = (signal.SIGTERM, signal.SIGQUIT, signal.SIGXCPU)
-_EXECUTOR: Final = os.getpid()
-_PASSED_KEPT_MAX: Final = 1_024
-
-_passed: Final[set[object]] = set()
-"""The breakpoints that attempts have passed, so that one in a loop is asked about and logged only once."""
 
 
 def install() -> None:
@@ -43,6 +35,8 @@ def install() -> None:
     # A worker that Ray hosts has inherited this, but Ray's debugger works only in Ray's own processes.
     if os.environ.get("PYTHONBREAKPOINT", "").startswith("ray.util.rpdb."):
         del os.environ["PYTHONBREAKPOINT"]
+    # Early releases of Python 3.13 would show the executor's `-c` as the source of `exec` and `pdb.run`.
+    getattr(sys.modules.get("linecache"), "cache", {}).pop("<string>", None)
     after_import("pdb", _adapt)
 
 
@@ -55,25 +49,6 @@ def _leave_dumps(dumps: int, file: os.stat_result) -> None:
 
 
 def _adapt(pdb: Any) -> None:
-    """`breakpoint()` calls `pdb.set_trace`, unless PYTHONBREAKPOINT names another function or none."""
+    from isthmus_bridge.debugging import task_debugger
 
-    @functools.wraps(pdb.set_trace)
-    def set_trace(*, header: str | None = None, commands: list[str] | None = None) -> None:
-        _stop_at(sys._getframe(1), header, commands or [])
-
-    pdb.set_trace = set_trace
-
-
-def _stop_at(frame: FrameType, header: str | None, commands: list[str]) -> None:
-    from isthmus_bridge.debugging import debugger
-
-    has_own_input = getattr(sys.stdin, "name", None) not in ("<stdin>", os.devnull)
-    if has_own_input and os.getpid() == _EXECUTOR and not channel.is_paused():
-        sys.modules["pdb"].Pdb(skip=["isthmus_bridge.*"]).set_trace(frame)
-        return
-    attempt = debugger.current_attempt() if os.getpid() == _EXECUTOR else None
-    place = attempt, frame.f_code, frame.f_lineno
-    if place not in _passed and not debugger.start(frame, attempt, header, commands):
-        if len(_passed) >= _PASSED_KEPT_MAX:
-            _passed.clear()
-        _passed.add(place)
+    task_debugger.adapt(pdb)

@@ -13,11 +13,14 @@ import contextlib
 import faulthandler
 import os
 import sys
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from isthmus_bridge.debugging.frames import coroutines_of, formatted, outermost_first
 
-__all__ = ["DUMP_FILE", "DUMP_SIGNAL", "address", "peer", "start"]
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+__all__ = ["DUMP_FILE", "DUMP_SIGNAL", "address", "listen", "peer", "start"]
 
 DUMP_SIGNAL: Final[int] = _signal.NSIG - 8
 """A real-time signal that libraries do not use. The thread that gets it writes its own stack."""
@@ -42,26 +45,37 @@ def peer(connection: _socket.socket) -> tuple[int, int]:
 
 def start() -> None:
     """Call it in the main thread. If the system refuses, the program runs on, and tells no stack."""
+    main = _thread.get_ident()
+
+    def answer(connection: _socket.socket) -> None:
+        with contextlib.closing(connection):
+            connection.sendall(_stacks(main).encode(errors="backslashreplace"), _socket.MSG_NOSIGNAL)
+
+    with contextlib.suppress(OSError, RuntimeError):
+        listen(address(os.getpid()), answer)
+        # A Python that was built for an old C library lacks it.
+        if hasattr(os, "memfd_create"):
+            faulthandler.register(DUMP_SIGNAL, os.memfd_create(DUMP_FILE), all_threads=False)
+
+
+def listen(name: bytes, take: Callable[[_socket.socket], object]) -> None:
+    """Have a new thread pass each connection of this user to `take`, which must close it."""
     # The new thread inherits the mask. It must not take a signal that the program blocks and waits for.
     mask = _signal.pthread_sigmask(_signal.SIG_BLOCK, _signal.valid_signals())
     try:
-        with contextlib.suppress(OSError, RuntimeError):
-            listener = _Listener()
-            os.register_at_fork(after_in_child=listener.close)
-            _thread.start_new_thread(listener.serve, ())
-            # A Python that was built for an old C library lacks it.
-            if hasattr(os, "memfd_create"):
-                faulthandler.register(DUMP_SIGNAL, os.memfd_create(DUMP_FILE), all_threads=False)
+        listener = _Listener(name, take)
+        os.register_at_fork(after_in_child=listener.close)
+        _thread.start_new_thread(listener.serve, ())
     finally:
         _signal.pthread_sigmask(_signal.SIG_SETMASK, mask)
 
 
 class _Listener:
-    def __init__(self) -> None:
-        self._main = _thread.get_ident()
+    def __init__(self, name: bytes, take: Callable[[_socket.socket], object]) -> None:
+        self._take = take
         self._socket = _socket.socket(_socket.AF_UNIX)
         self._file = os.fstat(self._socket.fileno())
-        self._socket.bind(address(os.getpid()))
+        self._socket.bind(name)
         self._socket.listen()
 
     def _is_open(self) -> bool:
@@ -83,17 +97,17 @@ class _Listener:
         self.close()
 
     def _answer(self, connection: _socket.socket) -> None:
-        # The executor may have stopped waiting, and no error belongs in the program's output.
-        with contextlib.closing(connection), contextlib.suppress(Exception):
-            if peer(connection)[1] == os.geteuid():
-                connection.sendall(self._stacks().encode(errors="backslashreplace"), _socket.MSG_NOSIGNAL)
+        # The peer may have stopped waiting, and no error belongs in the program's output.
+        with contextlib.suppress(Exception):
+            self._take(connection) if peer(connection)[1] == os.geteuid() else connection.close()
 
-    def _stacks(self) -> str:
-        frames, threading = sys._current_frames(), sys.modules.get("threading")
-        main = outermost_first(frames.get(self._main))
-        others = [
-            (f"Another thread of its process, {thread.name}", outermost_first(frames.get(thread.ident)))
-            for thread in (threading.enumerate() if threading else ())
-            if thread.ident != self._main and not thread.name.startswith("isthmus")
-        ]
-        return formatted([("Stack", main), *coroutines_of(main), *others]) or "It is beginning or ending."
+
+def _stacks(main_thread: int) -> str:
+    frames, threading = sys._current_frames(), sys.modules.get("threading")
+    main = outermost_first(frames.get(main_thread))
+    others = [
+        (f"Another thread of its process, {thread.name}", outermost_first(frames.get(thread.ident)))
+        for thread in (threading.enumerate() if threading else ())
+        if thread.ident != main_thread and not thread.name.startswith("isthmus")
+    ]
+    return formatted([("Stack", main), *coroutines_of(main), *others]) or "It is beginning or ending."

@@ -21,6 +21,8 @@ _ANSWER_SECONDS, _DUMP_SECONDS = 0.2, 0.05
 #: A reader wants the script, and a sample of its pool.
 _PROCESSES_MAX: Final = 8
 _DUMP_BIT: Final = 1 << (listener.DUMP_SIGNAL - 1)
+#: How `faulthandler` writes a character that is not ASCII.
+_ESCAPE: Final = re.compile(r"\\(x[0-9a-f]{2}|u[0-9a-f]{4}|U[0-9a-f]{8})")
 
 
 def describe() -> str:
@@ -91,7 +93,13 @@ def _without_gil(process: int, until: float) -> str:
         for dump in _dump(process, until).split("Stack (most recent call first):\n")[1:]:
             lines.append("Stack (most recent call last):")
             lines += [re.sub(r'(", line \S+) in ', r"\1, in ", one) for one in reversed(dump.splitlines())]
-    return "\n".join(lines)
+    return _ESCAPE.sub(_unescaped, "\n".join(lines))
+
+
+def _unescaped(escape: re.Match[str]) -> str:
+    """As in `StackText.swift`, control characters and undecodable bytes keep their escapes."""
+    number = int(escape[1][1:], 16)
+    return chr(number) if 0xA0 <= number < 0xD800 or 0xDFFF < number <= sys.maxunicode else escape[0]
 
 
 def _dump(process: int, until: float) -> str:

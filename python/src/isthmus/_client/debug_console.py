@@ -1,4 +1,4 @@
-"""Shows the prompt of a task that has called `breakpoint()`; see docs/internals/debugging.md.
+"""Shows the prompt of a task that has stopped in a debugger; see docs/internals/debugging.md.
 
 The program may wait for the task in any way, so a thread of its own reads the commands. It must not take what
 the user types at the program's own prompt.
@@ -17,8 +17,8 @@ import termios
 import threading
 import time
 import weakref
-from collections import deque
 from concurrent.futures import Future, wait
+from queue import Empty, SimpleQueue
 from typing import Any, Final
 
 from isthmus_bridge.debugging import messages
@@ -38,7 +38,7 @@ _POLL_SECONDS: Final = 0.05
 _LINE_BYTES_MAX: Final = 4_096
 #: The clients of one program share its terminal.
 _terminal: Final = threading.Lock()
-_inboxes: Final[weakref.WeakKeyDictionary[Engine, deque[bytes]]] = weakref.WeakKeyDictionary()
+_inboxes: Final[weakref.WeakKeyDictionary[Engine, SimpleQueue[bytes]]] = weakref.WeakKeyDictionary()
 
 _Answer = dict[str, str] | None
 """The arguments of the verb `answer`; None if the prompt has become void."""
@@ -47,15 +47,20 @@ _Answer = dict[str, str] | None
 def take(engine: Engine, record: bytes) -> None:
     """Handle a record `service message`. Only the client's own thread calls this."""
     if engine not in _inboxes:
-        console = _Console(engine, _inboxes.setdefault(engine, deque()))
+        console = _Console(engine, _inboxes.setdefault(engine, SimpleQueue()))
         threading.Thread(target=console.serve, name="isthmus-debugger", daemon=True).start()
-    _inboxes[engine].append(record[1 + record[0] :])
+    _inboxes[engine].put(record[1 + record[0] :])
+
+
+def has_terminal() -> bool:
+    """Whether a prompt waits for what the user types, so that nothing else should read it."""
+    return _terminal.locked()
 
 
 class _Console:
     """The scheduler sends one prompt at a time, and any further message makes it void."""
 
-    def __init__(self, engine: Engine, inbox: deque[bytes]) -> None:
+    def __init__(self, engine: Engine, inbox: SimpleQueue[bytes]) -> None:
         self._engine, self._inbox = engine, inbox
         self._returns = 0
         ipython = sys.modules.get("IPython")
@@ -64,10 +69,12 @@ class _Console:
     def serve(self) -> None:
         """Run until the session has ended."""
         heading = ""
-        while self._inbox or not self._engine.lead.closed.wait(_POLL_SECONDS):
-            if not self._inbox:
+        while not self._inbox.empty() or not self._engine.lead.closed.is_set():
+            try:
+                # The last output of a debugger must not wait: the program may end with the task's result.
+                kind, _, number, text = messages.decode(self._inbox.get(timeout=_POLL_SECONDS))
+            except Empty:
                 continue
-            kind, _, number, text = messages.decode(self._inbox.popleft())
             if kind == messages.PAUSED:
                 heading = text
             elif kind == messages.SOURCE_REQUEST:
@@ -94,7 +101,7 @@ class _Console:
         ledger = self._engine.ledger
         # A new scheduler knows nothing of the prompt, so it cannot say that the task has gone on.
         is_lost = ledger.has_failed or ledger.returns != self._returns or self._engine.lead.closed.is_set()
-        return bool(self._inbox) or is_lost
+        return not self._inbox.empty() or is_lost
 
     def _prompt(self, text: str) -> _Answer:
         self._returns = self._engine.ledger.returns

@@ -12,6 +12,8 @@ from typing import Any, Final
 from isthmus_bridge.drivers.limits import PIECE_BYTES
 from isthmus_bridge.drivers.program import Exchange
 
+from .._client import debug_console
+
 _PASSED_ON: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 #: A program may ignore Ctrl-C. It is killed when the user has pressed it so often.
 _INTERRUPTS_MAX: Final = 3
@@ -78,6 +80,9 @@ def _collected(signals: list[int]) -> Iterator[None]:
 
 def _input() -> bytes | None:
     """What standard input has now. It is empty at its end."""
+    # A process of the program that lacks its input, such as one of a pool, has stopped in a debugger.
+    if debug_console.has_terminal():
+        return None
     # Reading its terminal would stop a process in the background.
     with contextlib.suppress(OSError):
         if os.isatty(0) and os.tcgetpgrp(0) != os.getpgrp():

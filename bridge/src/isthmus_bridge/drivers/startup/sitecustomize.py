@@ -52,7 +52,7 @@ def _adapt(engine):
         os._exit(1)
 
 
-def _tell_stacks():
+def _prepare_debugging():
     # type: () -> None
     import importlib.util
 
@@ -63,6 +63,7 @@ def _tell_stacks():
     sys.modules.setdefault(spec.name, importlib.util.module_from_spec(spec))
     try:
         importlib.import_module("isthmus_bridge.debugging.listener").start()
+        importlib.import_module("isthmus_bridge.debugging.script_debugger").install()
     except ImportError:
         # The program matters more, and `isthmus stack` says that it tells none.
         return
@@ -81,7 +82,7 @@ def _start():
         os.chdir(start)
     _import_hidden()
     if "ISTHMUS_DRIVER_NOTES" in os.environ and sys.hexversion >= 0x03080000:
-        _tell_stacks()
+        _prepare_debugging()
     engine = os.environ.get("ISTHMUS_DRIVES")
     if engine and "ISTHMUS_DRIVER_NOTES" in os.environ and sys.version_info.major > 2:
         _adapt(engine)
