@@ -66,8 +66,6 @@ package final class WorkerLoop {
     package let values: AttemptValues
     var actions: [Action] = []
     var stage = Stage.warming
-    /// Whether the worker was told to stop during a drain.
-    private var isOutOfPatience = false
     package internal(set) var failure: WorkerError?
     let selfWatch: SelfWatch
     let parts: RunningParts
@@ -136,9 +134,8 @@ package final class WorkerLoop {
             turn()
             if let failure { throw failure }
         }
-        // A drain has done this, or somebody has run out of patience with it.
-        if !stage.isDraining { executors.askAllToEnd(core, now: now) }
-        if !isOutOfPatience { awaitExecutors() }
+        executors.askAllToEnd(core, now: now)
+        awaitExecutors()
     }
 
     /// Waits for the executors that end by themselves, and kills the others. Tracers and the like send their
@@ -157,8 +154,8 @@ package final class WorkerLoop {
         for process in waiting where !process.isClosed {
             try? ends.watch(process.child.descriptors.socket, token: Token.socket(process))
         }
-        while !waiting.isEmpty {
-            let deadline = waiting.reduce(Instant.distantFuture) { min($0, $1.closeDeadline) }
+        while !waiting.isEmpty, !OrderlyEnd.isGivenUp {
+            let deadline = waiting.reduce(now + Limits.exitLookInterval) { min($0, $1.closeDeadline) }
             guard let ready = try? ends.wait(until: deadline, now: now) else { return }
             now = MonotonicClock.now
             for event in ready {
@@ -248,7 +245,6 @@ package final class WorkerLoop {
                 logger.info("draining", metadata: ["attempts": "\(core.attemptCount)"])
                 drain()
             case .stop:
-                isOutOfPatience = stage.isDraining
                 end()
             case .send(let message):
                 if link.isWelcome, parts.isExpected(message) { link.outgoing.write(message) }

@@ -25,7 +25,6 @@ from isthmus_bridge.namespaces import loading
 from isthmus_bridge.neutral import Packed
 from isthmus_bridge.runtime import (
     children,
-    client_features,
     devices,
     finalization,
     imports,
@@ -103,13 +102,14 @@ class Executor:
                 # The exception was raised between two operations of the loop or of this method: by a request
                 # to stop, by a signal that a task sent to its own process, or by a trace function.
                 raised = error
+
+    def end(self) -> None:
+        """Prepare the exit of the process, after `run`."""
         finalization.announce(self._last_words)
         if self._host is not None:
             self._host.end()
 
-    def _leave(self, words: str = finalization.SHUTDOWN, *, awaits_tasks: bool = False) -> NoReturn:
-        while awaits_tasks and client_features.when_replaced:
-            client_features.when_replaced.pop()()
+    def _leave(self, words: str = finalization.SHUTDOWN) -> NoReturn:
         self._last_words = words
         raise state.RestoreError(words)
 
@@ -255,7 +255,7 @@ class Executor:
         elif kind == DEVICES:
             self._state.rebase(functools.partial(devices.use, payload.decode()))
         elif kind in {REPLACED, SHUTDOWN}:
-            self._leave(awaits_tasks=kind == REPLACED)
+            self._leave(finalization.after_shutdown(is_replaced=kind == REPLACED))
 
     def _call(self, kind: int, session: int, function: int, payload: Any, rest: Any) -> None:
         if kind == PLAIN_CALL:
@@ -497,3 +497,4 @@ def main(kind: type[Executor] = Executor) -> None:
         )
     )
     current[0].run()
+    current[0].end()

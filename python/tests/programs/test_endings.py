@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import os
+import signal
 import threading
 import time
 from pathlib import Path
@@ -45,6 +46,14 @@ def test_all_executors_have_finished_when_their_client_has_closed(tmp_path, capl
         assert unfinished.written(folder) == unfinished.WHOLE, folder.name
     assert [path.read_text() for path in tmp_path.glob("*.own")] == ["own", "own"]
     assert not caplog.messages
+
+
+def test_a_drained_worker_waits_for_its_executors(tmp_path) -> None:
+    with Client(slots=1) as client:
+        client.submit(unfinished.begin(), str(tmp_path)).result(WAIT)
+        cluster = client.submit(os.getppid).result(WAIT)
+        os.kill(cluster, signal.SIGTERM)
+    assert unfinished.written(tmp_path) == unfinished.WHOLE
 
 
 def test_a_slow_end_holds_up_no_task_and_is_not_cut_short(tmp_path) -> None:

@@ -113,6 +113,7 @@ package struct ServiceRunner {
             var count = 0
             for await signal in signals where !(isEmbedded && signal == .sigint) {
                 count += 1
+                if count > 1 { OrderlyEnd.giveUp() }
                 logger.notice(
                     count == 1
                         ? "Stopping when what runs has ended; a second signal stops at once"

@@ -3,6 +3,7 @@
 
 import Logging
 import Posix
+import Synchronization
 package import TaskModel
 
 extension Limits {
@@ -17,6 +18,8 @@ extension Limits {
     static let hurriedExitTimeout = Interval.seconds(2)
     /// Most executors have ended by then, so their successors do not meet their ports and file locks.
     static let slotKeptAtExit = Interval.milliseconds(100)
+    /// How soon a worker that waits for its executors heeds a second signal.
+    static let exitLookInterval = Interval.milliseconds(50)
     /// Each takes memory. Further executors keep their slots until they have ended.
     static let detachedExecutorsMax = 64
 }
@@ -25,6 +28,11 @@ package enum OrderlyEnd {
     /// How the record `failed` begins if the executor has begun to end by itself.
     static let announcement = "planned: ending: "
     private static let variable = "ISTHMUS_EXIT_TIMEOUT"
+    private static let givenUp = Atomic(false)
+
+    /// Makes the workers of this process kill their executors when they end, instead of waiting for them.
+    package static func giveUp() { givenUp.store(true, ordering: .relaxed) }
+    static var isGivenUp: Bool { givenUp.load(ordering: .relaxed) }
 
     /// How long a worker waits for such an executor.
     package static var patience: Interval { ((try? timeout()) ?? Limits.exitTimeout) + Limits.exitOvertime }

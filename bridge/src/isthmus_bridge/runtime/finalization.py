@@ -24,7 +24,17 @@ from isthmus_bridge.runtime import client_features
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["ENDING", "SHUTDOWN", "announce", "exit_here", "join_threads", "order_young_objects", "tables", "timeout"]
+__all__ = [
+    "ENDING",
+    "SHUTDOWN",
+    "after_shutdown",
+    "announce",
+    "exit_here",
+    "join_threads",
+    "order_young_objects",
+    "tables",
+    "timeout",
+]
 
 ENDING: Final = "planned: ending: "
 """Begins the message of an executor that ends by itself. The worker kills one that says anything else."""
@@ -50,6 +60,13 @@ def timeout() -> int:
 
 # An actor may change its environment, but the worker goes by its own.
 _SECONDS: Final = timeout()
+
+
+def after_shutdown(*, is_replaced: bool) -> str:
+    """The words for `announce`. A replaced executor first waits for the tasks that it has submitted."""
+    while is_replaced and client_features.when_replaced:
+        client_features.when_replaced.pop()()
+    return SHUTDOWN
 
 
 def announce(words: str) -> None:
