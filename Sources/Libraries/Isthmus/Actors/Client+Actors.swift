@@ -99,9 +99,20 @@ extension SessionLease {
 }
 
 extension ClientSession {
+    /// Undoes `stopAwaiting`. An outcome that has arrived in between stays lost.
+    /// - Returns: false if the task is of an earlier session, or this one cannot have another task.
+    func awaitAgain(_ entry: TaskEntry) -> Bool {
+        state.withLock { state in
+            guard entry.id.session == state.id, state.credit.takeNow(0) else { return false }
+            state.entries[entry.id.sequence] = Unfinished(
+                entry: entry, bytes: 0, place: GraphPlace(needs: []))
+            return true
+        }
+    }
+
     /// Takes an accepted task out of the unfinished ones, so that `shutdown` does not wait for it and
     /// `cancelAll` spares it. Its outcome is ignored.
-    fileprivate func stopAwaiting(_ task: TaskID) {
+    func stopAwaiting(_ task: TaskID) {
         let drained = state.withLock { state -> [Waiter<Void>] in
             guard let unfinished = state.entries.removeValue(forKey: task.sequence) else { return [] }
             state.credit.giveBack(unfinished.bytes)

@@ -109,14 +109,16 @@ final class PythonProcess: Sendable {
     }
 
     func close() async {
-        let isIdle = calls.isEmpty
+        let waits = calls.isEmpty && lease.session.awaitAgain(host.entry)
         ended("it was closed")
         // It fails only without a session, with which the actor has ended too.
-        guard (try? await endpoint.call("kill")) != nil, isIdle else { return }
-        // Its task ends when the process has exited, and so its files are whole then.
+        let wasAlive = (try? await endpoint.call("kill").value) == .bool(true)
+        guard waits, wasAlive else { return lease.session.stopAwaiting(host.entry.id) }
+        // Its task ends when the process has exited, so its files are whole then.
         let exit = Waiter<TaskEnd>()
         host.entry.wait(exit)
         _ = await exit.value
+        await lease.session.forwarder.printed()
     }
 
     @discardableResult private func ended(_ reason: String) -> IsthmusError {
