@@ -21,6 +21,7 @@ from hypothesis import strategies as st
 
 from isthmus_bridge import neutral
 from isthmus_bridge.neutral import NeutralArray, NeutralError, pack, unpack
+from isthmus_bridge.values import both_forms
 
 VECTORS = Path(__file__).resolve().parents[2] / "Tests" / "Swift/Base/WireTests" / "Vectors"
 MALFORMED = [case for case in json.loads((VECTORS / "malformed.json").read_text()) if case["of"] == "neutral"]
@@ -160,8 +161,7 @@ def test_arrays_without_numpy(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("value", "message"),
     [
-        (2**64, "value: an integer of 65 bits has no neutral form"),
-        (-(2**63) - 1, "an integer of 64 bits has no neutral form"),
+        pytest.param(-(10**1000), "value: an integer of 3322 bits .* 1000 digits are the most", id="huge"),
         ([{"when": object()}], r"value\[0\]\['when'\]: object has no neutral form"),
         ({(1, 2j): 3}, r"value\[\(1, 2j\)\]\[1\]: complex has no neutral form"),
         ({(1,): 1, frozenset({1}): 2}, "have the same neutral form"),
@@ -273,7 +273,7 @@ def test_damaged_data_never_causes_a_crash() -> None:
 
 def test_public_names() -> None:
     names = {"NeutralArray", "NeutralError", "Packed", "list_header", "pack", "pack_pieces", "unpack"}
-    assert set(neutral.__all__) == names
+    assert set(neutral.__all__) == {*names, "WideIntegerError"}
 
 
 #: Lists with elements of a single type, which are encoded together, and lists with several types.
@@ -339,4 +339,17 @@ def test_errors_name_the_position_of_invalid_text() -> None:
 
 def test_errors_name_the_position_of_large_integers() -> None:
     with pytest.raises(NeutralError, match=r"value\[70\]: an integer of 65 bits"):
-        pack([*range(70), 1 << 64, *range(9)])
+        pack([*range(70), 1 << 64, *range(9)], wide=False)
+
+
+@pytest.mark.parametrize("number", [2**64, -(2**63) - 1, 10**1000 - 1], ids=["above", "below", "longest"])
+def test_integers_of_more_than_64_bits_come_back(number: int) -> None:
+    for value in (number, [*range(70), number], {number: 1, 2: 3}, {"a": number, number: None}):
+        assert unpack(pack(value)) == value
+
+
+def test_a_result_with_a_wide_integer_keeps_its_pickle_for_earlier_releases() -> None:
+    data = b"".join(both_forms.result_pieces([2**70]))
+    assert pack([2**70]) in data
+    assert (2**70).to_bytes(9, "little") in data
+    assert both_forms.load_result(memoryview(data)) == [2**70]

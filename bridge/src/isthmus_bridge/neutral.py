@@ -13,7 +13,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import neutral_arrays
-from isthmus_bridge._limits import INLINE_BYTES_MAX, NEUTRAL_DEPTH_MAX
+from isthmus_bridge._limits import INLINE_BYTES_MAX, NEUTRAL_DECIMAL_DIGITS_MAX, NEUTRAL_DEPTH_MAX
 from isthmus_bridge.base_error import type_name
 from isthmus_bridge.neutral_arrays import VIEW_BYTES_MIN, NeutralArray
 from isthmus_bridge.values import neutral_runs, neutral_scalars, neutral_tags
@@ -29,7 +29,16 @@ from isthmus_bridge.values.neutral_reader import (
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["NeutralArray", "NeutralError", "Packed", "list_header", "pack", "pack_pieces", "unpack"]
+__all__ = [
+    "NeutralArray",
+    "NeutralError",
+    "Packed",
+    "WideIntegerError",
+    "list_header",
+    "pack",
+    "pack_pieces",
+    "unpack",
+]
 
 #: MessagePack leaves this marker unused. The marker of a 32-bit form and a length of 64 bits follow.
 _LONG_LENGTH = 0xC1
@@ -47,6 +56,12 @@ _pack_i64 = struct.Struct(">Bq").pack
 _KEY_KINDS = frozenset(KEY_TYPES)
 #: The first bytes of maps, lists and extensions, which a map cannot have as keys.
 _NO_KEY_MARKERS = frozenset((*range(0x80, 0xA0), 0xC7, 0xC8, 0xC9, *range(0xD4, 0xD9), *range(0xDC, 0xE0)))
+#: The integers that MessagePack has.
+_NARROW = range(-(1 << 63), 1 << 64)
+
+
+class WideIntegerError(NeutralError):
+    """An integer of more than 64 bits, where `wide` is false."""
 
 
 class Packed:
@@ -72,6 +87,7 @@ def pack(
     labels: bool = True,
     bytes_max: int = sys.maxsize,
     otherwise: Callable[[Any], Any] | None = None,
+    wide: bool = True,
 ) -> bytes:
     """Encode `value`.
 
@@ -79,18 +95,18 @@ def pack(
     dependency, or None if the object is not one. Raises `NeutralError`, which names the type and its place,
     for example `value[0]['when']`. Without `labels`, see `neutral_tags.Labelled`, only values are written.
     It gives up at the first list or dict behind `bytes_max`. `otherwise` is like `neutral_objects.plain`, for
-    what would be refused.
+    what would be refused. `wide` allows integers of more than 64 bits, which plain MessagePack lacks.
     """
     if isinstance(value, Packed):
         return value.data
     packer = _Packer(bytearray(), dependency)
-    packer.labels, packer.bytes_max, packer.otherwise = labels, bytes_max, otherwise
+    packer.labels, packer.bytes_max, packer.otherwise, packer.wide = labels, bytes_max, otherwise, wide
     packer.write(value, 0)
     return b"".join(packer.pieces()) if packer.large else bytes(packer.out)
 
 
 def pack_pieces(
-    value: object, *, dependency: Callable[[Any], int | None] | None = None
+    value: object, *, dependency: Callable[[Any], int | None] | None = None, wide: bool = True
 ) -> list[bytes | bytearray | memoryview]:
     """Like `pack`, for arguments and results: large arrays are aligned, and not copied yet.
 
@@ -99,11 +115,16 @@ def pack_pieces(
     if isinstance(value, Packed):
         return [value.data]
     packer = _Packer(bytearray(), dependency)
-    packer.aligns = True
+    packer.aligns, packer.wide = True, wide
     packer.write(value, 0)
     if not packer.large:
         return [bytes(packer.out)]
     return packer.pieces() if packer.large_bytes >= VIEW_BYTES_MIN else [b"".join(packer.pieces())]
+
+
+def _has_wide_keys(value: dict[Any, Any], kinds: set[type]) -> bool:
+    integers = value if len(kinds) == 1 else [key for key in value if type(key) is int]
+    return min(integers) not in _NARROW or max(integers) not in _NARROW
 
 
 class _Packer:
@@ -115,6 +136,7 @@ class _Packer:
         self.large: list[tuple[int, bytes | bytearray | memoryview]] = []
         self.large_bytes = 0
         self.aligns = False
+        self.wide = True
         self.labels = True
         self.bytes_max = sys.maxsize
         self.otherwise: Callable[[Any], Any] | None = None
@@ -159,9 +181,9 @@ class _Packer:
         else:
             self.other(value, depth)
 
-    def error(self, problem: str) -> NeutralError:
+    def error(self, problem: str, kind: type[NeutralError] = NeutralError) -> NeutralError:
         place = "value" + "".join(f"[{step!r}]" for step in self.path)
-        return NeutralError(f"{place}: {problem}")
+        return kind(f"{place}: {problem}")
 
     def integer(self, value: int) -> None:  # noqa: PLR0912 - one branch per form
         out = self.out
@@ -179,9 +201,7 @@ class _Packer:
             elif value < 1 << 64:
                 out += _pack_u64(0xCF, value)
             else:
-                raise self.error(
-                    f"an integer of {value.bit_length()} bits has no neutral form, 64 are the most"
-                )
+                self.wide_integer(value)
         elif value >= -(1 << 7):
             out += _pack_i8(0xD0, value)
         elif value >= -(1 << 15):
@@ -191,7 +211,17 @@ class _Packer:
         elif value >= -(1 << 63):
             out += _pack_i64(0xD3, value)
         else:
-            raise self.error(f"an integer of {value.bit_length()} bits has no neutral form, 64 are the most")
+            self.wide_integer(value)
+
+    def wide_integer(self, value: int) -> None:
+        refusal = f"an integer of {value.bit_length()} bits has no neutral form"
+        if not self.wide:
+            raise self.error(f"{refusal}, 64 are the most", WideIntegerError)
+        if abs(value) >= 10**NEUTRAL_DECIMAL_DIGITS_MAX:
+            raise self.error(f"{refusal}, {NEUTRAL_DECIMAL_DIGITS_MAX} digits are the most")
+        self.out.append(0x81)
+        self.text(neutral_tags.INTEGER)
+        self.text(int.__repr__(value))
 
     def header(self, count: int, fix: tuple[int, int] | None, short: int, medium: int, long: int) -> None:
         """Write the marker and length of text, bytes, an extension, a list or a map.
@@ -246,7 +276,8 @@ class _Packer:
 
     def mapping(self, value: dict[Any, Any], depth: int) -> None:
         below = self.descend(depth)
-        if _KEY_KINDS.issuperset(map(type, value)):
+        kinds = set(map(type, value))
+        if kinds <= _KEY_KINDS and not (self.wide and int in kinds and _has_wide_keys(value, kinds)):
             self.header(len(value), (0x80, 16), 0, 0xDE, 0xDF)
         else:
             self.other_keys(value, below)
@@ -261,7 +292,7 @@ class _Packer:
         forms: dict[bytes, Any] = {}
         for key in value:
             alone = _Packer(bytearray(), None)
-            alone.path, alone.labels = [*self.path, key], self.labels
+            alone.path, alone.labels, alone.wide = [*self.path, key], self.labels, self.wide
             alone.write(key, depth)
             if (other := forms.setdefault(b"".join(alone.pieces()), key)) is not key:
                 raise self.error(f"the keys {other!r} and {key!r} have the same neutral form: rename one")

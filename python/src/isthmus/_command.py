@@ -89,7 +89,7 @@ def job_parts(function: Command, call: tuple[tuple[Any, ...], dict[str, Any]] | 
     values: list[object] = [{"name": function.name, **function.settings}]
     if call is not None:
         values.append({"args": _words(call[0]), "kwargs": _settings(call[1])})
-    return [neutral.pack(value, dependency=_refuse_future, labels=False) for value in values]
+    return [neutral.pack(value, dependency=_refuse_future, labels=False, wide=False) for value in values]
 
 
 def _refuse_future(_: object) -> None:

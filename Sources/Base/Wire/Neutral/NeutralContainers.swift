@@ -111,27 +111,13 @@ struct NeutralScalarWriter: SingleValueEncodingContainer {
     mutating func encode(_ value: UInt16) { node.content = .leaf(.init(value)) }
     mutating func encode(_ value: UInt32) { node.content = .leaf(.init(value)) }
     mutating func encode(_ value: UInt64) { node.content = .leaf(.init(value)) }
-    mutating func encode(_ value: Int128) throws {
-        try wide(value, Int64(exactly: value), UInt64(exactly: value))
-    }
-    mutating func encode(_ value: UInt128) throws {
-        try wide(value, Int64(exactly: value), UInt64(exactly: value))
-    }
+    mutating func encode(_ value: Int128) { node.content = .leaf(.init(wide: value)) }
+    mutating func encode(_ value: UInt128) { node.content = .leaf(.init(wide: value)) }
 
     mutating func encode<T: Encodable>(_ value: T) throws {
         switch try NeutralNode.form(value, at: node.path, node.dependencies) {
         case .leaf(let leaf): node.content = .leaf(leaf)
         case .node(let other): node.content = other.content
-        }
-    }
-
-    private func wide(_ value: some CustomStringConvertible, _ signed: Int64?, _ unsigned: UInt64?) throws {
-        if let signed {
-            node.content = .leaf(.int(signed))
-        } else if let unsigned {
-            node.content = .leaf(.unsigned(unsigned))
-        } else {
-            throw NeutralError(path: pathText(node.path), "the integer \(value) does not fit into 64 bits")
         }
     }
 }

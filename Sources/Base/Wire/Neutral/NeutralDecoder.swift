@@ -47,6 +47,11 @@ struct NeutralReader: Decoder, SingleValueDecodingContainer {
 
     func value<T: Decodable>(as type: T.Type) throws -> T {
         if let scalar = try scalar(type) { return scalar }
+        if value.isNaN, let optional = type as? any DecodableOptional.Type,
+            let made = optional.init(readingGap: self) as? T
+        {
+            return made
+        }
         if let own = type as? any NeutralInitializable.Type {
             do {
                 if case .map = labels, let labelled = own as? any LabelledInitializable.Type,
@@ -147,6 +152,10 @@ extension NeutralReader {
         case .int(let number): fitting = T(exactly: number)
         case .unsigned(let number): fitting = T(exactly: number)
         case .null, .bool, .string, .bytes, .array, .map, .ndArray, .uuid, .decimal, .instant, .dependency:
+            if let text = value.wideInteger {
+                fitting = Int128(text).flatMap { T(exactly: $0) } ?? UInt128(text).flatMap { T(exactly: $0) }
+                break
+            }
             guard let duration = Duration(form: value) else { throw mismatch(type, "a number") }
             fitting = T(duration.inSeconds)
         }
@@ -162,7 +171,8 @@ extension NeutralReader {
         case .unsigned(let number): (exact, shown) = (T(exactly: number), "\(number)")
         case .null, .bool, .float, .string, .bytes, .array, .map, .ndArray, .uuid, .decimal, .instant,
             .dependency:
-            throw mismatch(type, "an integer")
+            guard let text = value.wideInteger else { throw mismatch(type, "an integer") }
+            (exact, shown) = (T(text), text)
         }
         if let exact { return exact }
         throw failure("the integer \(shown) does not fit into \(type)")

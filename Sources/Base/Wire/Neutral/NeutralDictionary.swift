@@ -34,7 +34,7 @@ extension NeutralValue {
         case .float(let number): "\(number)"
         case .bool(let flag): "\(flag)"
         case .null, .bytes, .array, .map, .ndArray, .uuid, .decimal, .instant, .dependency:
-            NeutralDate(self)?.text ?? "(\(kind))"
+            wideInteger ?? NeutralDate(self)?.text ?? "(\(kind))"
         }
     }
 

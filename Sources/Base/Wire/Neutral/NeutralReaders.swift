@@ -53,7 +53,7 @@ struct NeutralMapReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
     func superDecoder(forKey key: Key) throws -> any Decoder { try found(key) }
 
-    private func find(_ key: some CodingKey) -> NeutralValue? {
+    func find(_ key: some CodingKey) -> NeutralValue? {
         if key.intValue != nil, let value = find(key.neutral) { return value }
         return find(.string(key.stringValue))
     }

@@ -107,6 +107,7 @@ extension Array: NeutralScalar where Element: NeutralScalar {
 extension Optional: NeutralScalar where Wrapped: NeutralScalar {
     package static func read(_ value: NeutralValue) throws(NeutralError) -> Wrapped? {
         if case .null = value { return nil }
+        if value.isNaN { return try value.decoded(as: Self.self) }
         return try Wrapped.read(value)
     }
     package var neutral: NeutralValue { self?.neutral ?? .null }

@@ -42,6 +42,7 @@ package enum NeutralValue: Hashable, Sendable {
         case .string: "a string"
         case .bytes: "bytes"
         case .array: "a list"
+        case .map where wideInteger != nil: "an integer"
         case .map: NeutralDate(self) != nil ? "a date" : Duration(form: self) != nil ? "a duration" : "a map"
         case .ndArray(let array): "an array of dtype \(array.dtype) and shape \(array.shape)"
         case .uuid: "a UUID"

@@ -105,7 +105,7 @@ extension Date: NeutralRepresentable, NeutralInitializable {
 }
 
 extension Decimal: NeutralRepresentable, NeutralInitializable {
-    /// The precision of `Decimal`.
+    /// The digits that `Decimal` always holds. Its significand has 128 bits, so some numbers have one more.
     private static let digitsMax = 38
 
     package func neutralValue(_ dependencies: NeutralDependencies) throws -> NeutralValue {
@@ -129,7 +129,7 @@ extension Decimal: NeutralRepresentable, NeutralInitializable {
             let zeros = number.digits.utf8.reversed().prefix { $0 == UInt8(ascii: "0") }.count
             let digits = number.digits.dropLast(min(zeros, number.digits.utf8.count - 1))
             let exponent = Int(number.exponent) + number.digits.utf8.count - digits.utf8.count
-            guard digits.utf8.count <= Self.digitsMax, digits == "0" || (-128...127).contains(exponent) else {
+            guard UInt128(digits) != nil, digits == "0" || (-128...127).contains(exponent) else {
                 throw NeutralError(
                     "a decimal number of \(digits.utf8.count) digits and the exponent \(exponent), where "
                         + "Decimal has \(Self.digitsMax) digits and exponents from -128 to 127")
@@ -140,7 +140,14 @@ extension Decimal: NeutralRepresentable, NeutralInitializable {
                 sign: number.kind == .negative ? .minus : .plus, exponent: digits == "0" ? 0 : exponent,
                 significand: significand)
         case .null, .bool, .float, .string, .bytes, .array, .map, .ndArray, .uuid, .instant, .dependency:
-            throw NeutralError("\(value.kind) where a decimal number is expected")
+            guard let text = value.wideInteger else {
+                throw NeutralError("\(value.kind) where a decimal number is expected")
+            }
+            let isNegative = text.hasPrefix("-")
+            let digits = String(text.dropFirst(isNegative ? 1 : 0))
+            try self.init(
+                NeutralValue.decimal(
+                    NeutralDecimal(isNegative ? .negative : .positive, exponent: 0, digits: digits)))
         }
     }
 }

@@ -157,7 +157,9 @@ import Wire
         #expect(throws: NeutralError.self) { try NeutralValue.int(1).decoded(as: Bool.self) }
         let error = #expect(throws: NeutralError.self) { try NeutralValue.int(300).decoded(as: UInt8.self) }
         #expect(try #require(error).description.contains("300"))
-        #expect(throws: NeutralError.self) { try NeutralValue(encoding: Int128.max) }
+        let wide = try NeutralValue(encoding: Int128.min)
+        #expect(try wide.decoded(as: Int128.self) == .min)
+        #expect(throws: NeutralError.self) { try wide.decoded(as: UInt128.self) }
     }
 
     @Test func `Errors name the place`() throws {

@@ -33,7 +33,8 @@ import Testing
 
     @Test func `An error names put`() async throws {
         let client = try await SharedCluster.client
-        let error = await #expect(throws: IsthmusError.self) { try await client.put(UInt128.max) }
+        let never = Date(timeIntervalSince1970: .infinity)
+        let error = await #expect(throws: IsthmusError.self) { try await client.put(never) }
         #expect(error?.description.hasPrefix("the value of put cannot be sent") == true)
     }
 

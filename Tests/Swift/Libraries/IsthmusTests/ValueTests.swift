@@ -64,7 +64,7 @@ import Testing
     @Test(.needs(.cluster), .timeLimit(.minutes(1)))
     func `A value that Foundation cannot hold is an error`() async throws {
         let client = try await SharedCluster.client
-        let source = "from decimal import Decimal\ndef f(): return Decimal('1' * 39)"
+        let source = "from decimal import Decimal\ndef f(): return Decimal('9' * 39)"
         let long = try await client.submit(.python(source: source, name: "f"), as: Decimal.self)
         let error = await #expect(throws: IsthmusError.self) { try await long.value }
         #expect("\(try #require(error))".contains("39 digits"))

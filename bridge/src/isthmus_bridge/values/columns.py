@@ -73,8 +73,7 @@ def _pack(values: Sequence[Any], depth: int) -> bytes | None:
         if kind is dict and depth < _DEPTH_MAX:
             return _pack_maps(values, depth)
     except (struct.error, UnicodeEncodeError):
-        # The column contains integers of more than 64 bits, or invalid Unicode. The unpacked form reports the
-        # error.
+        # The unpacked form has integers of more than 64 bits, and reports invalid Unicode.
         pass
     return None
 
@@ -172,7 +171,7 @@ def _unpack_maps(data: bytes, start: int, depth: int) -> list[Any]:
     for key, column in zip(keys, values, strict=True):
         for made, value in zip(maps, column, strict=True):
             made[key] = value
-    if keys in (["isthmus.date"], ["isthmus.frame"]):
+    if keys in (["isthmus.date"], ["isthmus.frame"], ["isthmus.integer"]):
         from isthmus_bridge.values.neutral_tags import restored
 
         return list(map(restored, maps))

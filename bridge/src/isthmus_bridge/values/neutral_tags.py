@@ -12,9 +12,10 @@ DATE: Final = "isthmus.date"
 DICT: Final = "isthmus.dict"
 DURATION: Final = "isthmus.duration"
 FRAME: Final = "isthmus.frame"
+INTEGER: Final = "isthmus.integer"
 LABELLED: Final = "isthmus.labelled"
 RANGE: Final = "isthmus.range"
-TAGS: Final = frozenset({DATE, DICT, DURATION, FRAME, LABELLED, RANGE})
+TAGS: Final = frozenset({DATE, DICT, DURATION, FRAME, INTEGER, LABELLED, RANGE})
 
 #: What a converter returns for a value that it does not know.
 UNKNOWN: Final = object()
@@ -58,6 +59,8 @@ def restored(form: dict[Any, Any]) -> Any:
     ((tag, content),) = form.items()
     if tag == DATE and type(content) is str:
         return _date(content) or form
+    if tag == INTEGER and type(content) is str:
+        return _integer(content) or form
     if tag == FRAME and _are_columns(content):
         return _frame(content, {})
     if type(content) is not list:
@@ -82,6 +85,14 @@ def _date(text: str) -> Any:
     except ValueError:
         return None
     return day if day.isoformat() == text else None
+
+
+def _integer(text: str) -> int | None:
+    try:
+        number = int(text)
+    except ValueError:
+        return None
+    return number if str(number) == text else None
 
 
 def _timedelta(attoseconds: int) -> Any:

@@ -103,7 +103,7 @@ def _is_simple_array(value: Any) -> bool:
 
 def _neutral_parts(value: Any) -> list[Bytes]:
     if not _is_simple_array(value) or value.nbytes < limits.CACHE_LARGE_BYTES_MIN:
-        return [_NEUTRAL_HEAD, neutral.pack(value)]
+        return [_NEUTRAL_HEAD, neutral.pack(value, wide=False)]
     head = neutral_arrays.head(value.dtype.str, value.shape, value.nbytes)
     # A larger one is refused by its size.
     head = _EXTENSION.pack(_LONG_EXTENSION, min(len(head) + value.nbytes, 0xFFFFFFFF), _ARRAY) + head

@@ -51,12 +51,12 @@ def encode(value: Any, codec: Codec) -> tuple[int, bytes]:
 def _encode(value: Any, codec: Codec) -> tuple[int, bytes]:
     if codec == "neutral":
         # Programs in other languages read this as plain MessagePack.
-        return NEUTRAL, neutral.pack(value, labels=False)
+        return NEUTRAL, neutral.pack(value, labels=False, wide=False)
     if codec == "pickle":
         return PICKLE, dump_by_value(value)
     if is_exact(value):
         try:
-            return NEUTRAL, neutral.pack(value)
+            return NEUTRAL, neutral.pack(value, wide=False)
         except neutral.NeutralError:
             # A huge integer, or text that is not valid Unicode.
             pass

@@ -54,7 +54,7 @@ def table_of_calls(engine: Engine, *, is_of_task: bool) -> Calls:
 def packed(arguments: Mapping[str, object]) -> bytes:
     """Encode the arguments of a call, except those that are None."""
     given = {name: value for name, value in arguments.items() if value is not None}
-    return neutral.pack(given) if given else b""
+    return neutral.pack(given, wide=False) if given else b""
 
 
 def check_name(what: str, name: object) -> None:
