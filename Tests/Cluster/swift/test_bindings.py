@@ -28,7 +28,7 @@ def run(*command: str | Path, status: int = 0) -> str:
     return done.stderr if status else done.stdout
 
 
-@pytest.mark.parametrize("module", ["shop.py", "awkward.py", "zoo"])
+@pytest.mark.parametrize("module", ["shop.py", "awkward.py", "zoo", "ordering.py"])
 def test_the_committed_files_are_up_to_date(module: str) -> None:
     """The first two are as release 7e748c0a wrote them, and must stay so."""
     run(*GENERATOR, MODULES / module, "-o", GENERATED / f"{Path(module).stem.title()}.swift", "--check")

@@ -12,7 +12,9 @@ struct BindingTests {
         let folder = Build.repository.appending(path: "Tests/Support/BoundModules").resolvingSymlinksInPath()
         return try await Client.makeEmbedded(
             slots: 1, python: Build.python, binary: Build.binary,
-            pythonModules: ["shop.py", "money.py", "awkward.py", "zoo"].map { "\(folder.path)/\($0)" })
+            pythonModules: ["shop.py", "money.py", "awkward.py", "ordering.py", "zoo"].map {
+                "\(folder.path)/\($0)"
+            })
     }
 
     private let client: Client

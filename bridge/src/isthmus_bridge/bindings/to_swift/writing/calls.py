@@ -14,16 +14,16 @@ from isthmus_bridge.bindings.to_swift.reading.callables import Input, Overload
 from isthmus_bridge.bindings.to_swift.spelling import listed, quoted
 from isthmus_bridge.bindings.to_swift.writing import crossing
 from isthmus_bridge.bindings.to_swift.writing.crossing import ANYTHING, PLAIN, Crossing, Way
+from isthmus_bridge.bindings.to_swift.writing.orders import GENERIC_KEY, KEY, Order, ordered_mapping
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, needs_building
 from isthmus_bridge.hints import records
-from isthmus_bridge.hints.builders import MAPPINGS
 from isthmus_bridge.hints.forms import ANY, UNION, Hint
 
 
 class Call:
     """A loose one takes a member in place of a required union, and a handle in place of a closure.
 
-    An ordered one takes `KeyValuePairs` in place of a required dictionary.
+    One with an order takes `KeyValuePairs` in place of a dictionary, or of a union that has one.
     """
 
     def __init__(
@@ -34,11 +34,12 @@ class Call:
         known: list[Variable],
         *,
         is_loose: bool = False,
-        is_ordered: bool = False,
+        order: Order | None = None,
     ) -> None:
-        self.is_ordered = is_ordered
+        self.order, self.is_ordered = order or Order(), order is not None
         self.registry, self.overload, self.context, self.is_loose = registry, overload, context, is_loose
         self.names = spelling.Names()
+        self._generics = self.order.generics
         self.slots: list[tuple[str, Slot]] = []
         self.arguments: list[str] = []
         self.problems: list[str] = []
@@ -47,7 +48,7 @@ class Call:
         """Whether a task could take the arguments."""
         names = self.names.members(one.name for one in overload.inputs)
         for one in overload.inputs:
-            takes_any = is_ordered and may_be_ordered(one) and ANY in within(one.hint)
+            takes_any = one.name in self.order.keys and ANY in within(ordered_mapping(one))
             way = Crossing(registry, f"{context}_{one.name}", is_loose=is_loose or takes_any)
             self._add(one, names[one.name], way)
             self.note(f"parameter {one.name}", way, one.hint)
@@ -73,6 +74,18 @@ class Call:
             text = re.sub(rf"\b{name}\b", f"#{number}", text)
         return text
 
+    def require_difference_from(self, strict: Call) -> None:
+        """Leaves to `strict`, which may be a task, the calls without a mapping that tells the two apart.
+
+        Both are disfavoured, so only a key type that Swift cannot infer keeps this one from being chosen.
+        """
+        others = [at for at, slot in enumerate(self.slots) if slot != strict.slots[at]]
+        if all(self.slots[at][1].type.endswith(("]?", "]>")) for at in others):
+            self._generics = [GENERIC_KEY]
+            for at in others:
+                name, slot = self.slots[at]
+                self.slots[at] = name, slot._replace(type=slot.type.replace("[String: ", f"[{KEY}: ", 1))
+
     def _used(self, text: str) -> list[str]:
         return [one for one in dict.fromkeys(re.findall(r"\w+", text)) if one in self._variables]
 
@@ -83,7 +96,8 @@ class Call:
             f"{one}: Hashable" for one in self._keys if one in used or one not in self._variables
         )
         after = f") async throws{result and f' -> {result}'}{keys and f' where {keys}'}"
-        return listed(f"{before}{crossing.angled(f'{one}: Sendable' for one in used)}(", parameters, after)
+        generics = [*(f"{one}: Sendable" for one in used), *self._generics]
+        return listed(f"{before}{crossing.angled(generics)}(", parameters, after)
 
     def expression(self, name: str, before: str, after: str, label: str = "") -> list[str]:
         """The call of the runtime. The label is that of an initialiser of `PythonBinding`."""
@@ -106,14 +120,11 @@ class Call:
             is_named or one.default is records.REQUIRED or self.overload.knows_defaults
         )
         is_copied = hint and cross.is_copied(hint) and (hint == one.built_as or not needs_building(hint))
-        if hint and self.is_ordered and may_be_ordered(one):
-            self.has_only_values &= bool(is_copied)
-            way = cross.sent(hint)
-            # Unless this is generic, Swift 6.3 takes even a disfavoured `Dictionary` for a labelled literal.
-            key, value = "some Swift.StringProtocol & Sendable", way.type.removeprefix("[String: ")[:-1]
-            slot = Slot(f"Swift.KeyValuePairs<{key}, {value}>", None, "")
-            pairs = f"PythonBinding.Ordered({name})" if cross.is_copied(hint) else name
-            argument = f".pass({pairs}{keyword})" if is_copied else f".make({pairs}{keyword}, {way.writer})"
+        if one.name in self.order.left_out:
+            self.arguments.append(f".pass(untyped: PythonBinding.omitted{keyword})")
+            return
+        if one.name in self.order.keys and (mapping := ordered_mapping(one)):
+            slot, argument = self._ordered(one, mapping, name, keyword, cross)
         elif hint and is_copied:
             slot, argument = self._value(one, hint, name, keyword, cross)
         else:
@@ -125,6 +136,29 @@ class Call:
         # With a default it keeps its label, so that it can be left out before one that is given.
         self.slots.append(("_ " * (one.kind is Parameter.POSITIONAL_ONLY and one.is_required) + name, slot))
         self.arguments.append(argument)
+
+    def _ordered(self, one: Input, hint: Hint, name: str, keyword: str, cross: Crossing) -> tuple[Slot, str]:
+        is_copied = cross.is_copied(hint) and (one.hint == one.built_as or not needs_building(hint))
+        self.has_only_values &= is_copied
+        way, is_optional = cross.sent(hint), (one.hint or ANY).is_optional
+        value = way.type.removeprefix("[String: ")[:-1]
+        kind = f"Swift.KeyValuePairs<{self.order.keys[one.name]}, {value}>"
+        if one.is_required:
+            slot, depth = Slot(kind + "?" * is_optional, None, ALWAYS), int(is_optional)
+        elif is_optional and not (one.default is None and defaults.is_constant(one.written, None)):
+            slot, depth = omittable(f"{kind}?"), 3
+        else:
+            slot, depth = Slot(f"{kind}?", "nil", UNLESS_NIL), 1
+        if cross.is_copied(hint):
+            pairs = "PythonBinding.Ordered({})"
+            for _ in range(depth):
+                pairs = "{}.map({{ " + pairs.replace("{}", "$0") + " }})"
+            name = pairs.format(name)
+        given = f"{slot.sent}{name}{keyword}"
+        if is_copied:
+            return slot, f".pass({given})"
+        writer = f"{{ .optional($0, {way.writer}) }}" if one.is_required and is_optional else way.writer
+        return slot, f".make({given}, {writer})"
 
     def _value(self, one: Input, hint: Hint, name: str, keyword: str, cross: Crossing) -> tuple[Slot, str]:
         kind = cross.value_type(hint)
@@ -174,12 +208,6 @@ class Call:
         if variables_in(inner) or (cross.is_copied(inner) and not are_values):
             return None
         return cross.any_member(inner, are_values=are_values)
-
-
-def may_be_ordered(one: Input) -> bool:
-    """Whether it is a required mapping with texts as keys."""
-    hint = one.hint
-    return bool(one.is_required and hint and hint.origin in MAPPINGS and hint.arg(0) == Hint(str))
 
 
 def _is_function(hint: Hint) -> bool:

@@ -13,8 +13,9 @@ from isthmus_bridge.bindings.to_swift.reading.callables import Input, Overload
 from isthmus_bridge.bindings.to_swift.reading.members import SPECIAL, Attribute, Method
 from isthmus_bridge.bindings.to_swift.spelling import block, comment, quoted
 from isthmus_bridge.bindings.to_swift.writing import crossing, overloads
-from isthmus_bridge.bindings.to_swift.writing.calls import Call, may_be_ordered
+from isthmus_bridge.bindings.to_swift.writing.calls import Call
 from isthmus_bridge.bindings.to_swift.writing.crossing import Crossing
+from isthmus_bridge.bindings.to_swift.writing.orders import ordered_mapping, orders
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, is_value
 from isthmus_bridge.hints.forms import NONE, Hint
 
@@ -53,11 +54,17 @@ class Holder:
         for call in [one for identity, one in distinct.items() if identity in declared]:
             loose = Call(self.registry, call.overload, context, self.known, is_loose=True)
             distinct.setdefault(loose.identity(), loose)
-        if has_ordered := len(written) == 1 and not added and _may_add_ordered(list(distinct.values())):
-            ordered = Call(self.registry, written[0], context, self.known, is_ordered=True)
-            # An actor could not take it.
-            if has_ordered := ordered.has_only_values or self.is_module or not self.has_tasks:
-                yield ordered, []
+        has_ordered = False
+        if len(written) == 1 and not added and _may_add_ordered(list(distinct.values())):
+            for order in orders(written[0].inputs):
+                ordered = Call(self.registry, written[0], context, self.known, order=order)
+                # An actor could not take it.
+                if ordered.has_only_values or self.is_module or not self.has_tasks:
+                    has_ordered = True
+                    yield ordered, []
+        if has_ordered and len(distinct) > 1:
+            strict, loose = distinct.values()
+            loose.require_difference_from(strict)
         seen = set()
         for call in distinct.values():
             # As in Python, the first overload that fits is taken.
@@ -134,8 +141,8 @@ def _may_add_ordered(calls: list[Call]) -> bool:
     """A literal is a `Dictionary` unless all these are disfavoured, so only mappings may tell them apart."""
     inputs = calls[0].overload.inputs
     slots = zip(inputs, calls[0].slots, calls[-1].slots, strict=True)
-    return any(map(may_be_ordered, inputs)) and all(
-        may_be_ordered(one) or strict == loose for one, strict, loose in slots
+    return any(map(ordered_mapping, inputs)) and all(
+        ordered_mapping(one) or strict == loose for one, strict, loose in slots
     )
 
 
