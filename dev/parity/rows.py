@@ -337,6 +337,7 @@ ROWS: dict[str, list[Row]] = {
             "handles of Python objects, and bindings",
             "",
             "Client.python; Client.makeInterpreter*; PythonInterpreter*; PythonObject*; PythonFunction*; "
+            "Py; Py.*; Py(*; DefaultStringInterpolation.*; String(describing); "
             "PythonLiteral*; PythonKeywords*; PythonStarred*; PythonCoroutineTaker*; PythonCoroutineTaking*; "
             "PythonSlice*; PythonBinding*; Omittable; Optional.pythonDefault",
             "Swift only: a Python program has the objects themselves",

@@ -98,7 +98,7 @@ func bothWays(
             try await note(chosen, a[..., 1], a[1, ..., nil], isNonzero)
             let isNone: Bool = try await a.sort() == nil
             try await note(a != nil, isNone)
-            #expect("\(a) \(a.shape) \(module)" == "<numpy.ndarray> <numpy.ndarray>.shape <module sample>")
+            #expect("\([a, a.shape, module])" == "[<numpy.ndarray>, <numpy.ndarray>.shape, <module sample>]")
         }
     }
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from isthmus_bridge.objects import awaitables, awaiting, blocks, closures, iteration, table
 
-set_attribute, delete_attribute, length, represent = setattr, delattr, len, repr
+set_attribute, delete_attribute, length, represent, text = setattr, delattr, len, repr, str
 iterate, advance, read = iteration.iterate, iteration.advance, iteration.read
 Context, resume, recover = blocks.Context, awaiting.resume, awaiting.recover
 
