@@ -56,12 +56,17 @@ jobs=${JOBS:-$((cores < 6 ? 2 * cores : 12))}
 step() {
     local name=$1 began=$SECONDS
     echo "Running $name, with the log $logs/$name.log" >&2
-    env --default-signal=INT "${@:2}" 2>&1 | tee "$logs/$name.log"
+    # Not through a pipe, which a process that a test has left behind would keep open for ever.
+    : >"$logs/$name.log"
+    env --default-signal=INT "${@:2}" <&0 >>"$logs/$name.log" 2>&1 &
+    tail --pid $! --sleep-interval 0.2 --lines +1 --follow "$logs/$name.log"
+    wait $!
     local status=$?
     echo "$name: $((SECONDS - began)) s" >>"$logs/times"
     # These mean that pytest or Swift had no test for this step.
     case $name:$status in
     python*:5 | swift*:69) ;;
+    swift*:124) echo "This did not end: $(grep -a '^◇' "$logs/$name.log" | tail -n 1)" >>"$logs/failures" ;;
     *:0) touch "$logs/ran" ;;
     *) echo "Failed with status $status: $logs/$name.log" >>"$logs/failures" ;;
     esac
@@ -73,13 +78,13 @@ pytest=(.venv/bin/python -m pytest -q -p no:cacheprovider --suite "$suite")
 # Not through `swift test`, which locks the build folder. Not in parallel, because many tests drive the event
 # loops of both peers and would block each other. The program leaves its process group, so `timeout` has to
 # pass Ctrl-C on.
-swift=(env NO_COLOR=1 timeout --foreground 1h "$products/isthmusPackageTests.xctest"
-    --testing-library swift-testing --no-parallel)
+within=(env NO_COLOR=1 timeout --foreground)
+swift=("$products/isthmusPackageTests.xctest" --testing-library swift-testing --no-parallel)
 clockless='(\w+Core|Broker|Ciphers|MonitorState|Simulation|Wire)Tests\.'
 
 # The Swift tests without a real clock take the processor time that is left.
 if [ ${#targets[@]} != 0 ]; then
-    step swift nice -n 10 "${swift[@]}" --filter "^(?=$clockless)$chosen" >/dev/null &
+    step swift nice -n 10 "${within[@]}" 1h "${swift[@]}" --filter "^(?=$clockless)$chosen" >/dev/null &
 fi
 # First Ray, which gives up if its agents need over 15 s to start. Two of them would also pick the same ports.
 if [ "${PART:-engines}" = engines ]; then
@@ -98,7 +103,7 @@ wait
 
 # Last what has short leases or upper bounds on time. These tests mostly wait.
 if [ ${#targets[@]} != 0 ]; then
-    step swift-timing "${swift[@]}" --filter "^(?!$clockless)$chosen" >/dev/null &
+    step swift-timing "${within[@]}" 20m "${swift[@]}" --filter "^(?!$clockless)$chosen" >/dev/null &
 fi
 if [ ${#timed[@]} != 0 ]; then
     step python-timing "${pytest[@]}" -n $(((jobs + 1) / 2)) -m "timing and $length" "${timed[@]}" "$@"
@@ -109,6 +114,8 @@ wait
 grep -ahsE -A3 '^✘|Fatal error|Test run with [1-9]' "$logs"/swift*.log
 echo
 cat "$logs/times"
+find /proc/[0-9]*/fd/[12] -maxdepth 0 -lname "$(pwd -P)/$logs/*.log" 2>/dev/null | cut -d/ -f3 | uniq |
+    xargs -r ps -o pid=,args= -p | sed 's/^ */A test has left this process behind: /'
 if [ -s "$ISTHMUS_TEST_TIMES" ]; then
     awk '{ sub(/::.*/, ""); sum[$3] += $1 } END { for (file in sum) printf "%.1f %s\n", sum[file], file }' \
         "$ISTHMUS_TEST_TIMES" | sort -rn >"$logs/cpu-by-file"
