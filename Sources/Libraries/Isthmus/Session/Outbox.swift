@@ -115,7 +115,7 @@ struct Credit: ~Copyable {
         firstWaiting = 0
     }
 
-    private mutating func takeNow(_ count: Int) -> Bool {
+    mutating func takeNow(_ count: Int) -> Bool {
         guard tasks > 0, bytes >= count, !isWithheld else { return false }
         tasks -= 1
         bytes -= count
