@@ -10,7 +10,7 @@ from kit.interpreters import EACH_PYTHON
 from terminal_support import Terminal
 
 PROGRAM = """
-import asyncio, bdb, io, os, pdb, sys
+import asyncio, bdb, gc, io, os, pdb, sys, weakref
 
 def double(x):
     y = 2 * x
@@ -90,6 +90,21 @@ def own_streams(x):
     pdb.Pdb(stdin=io.StringIO("p x + 40\\nc\\n"), stdout=output).set_trace()
     return "41" in output.getvalue()
 
+def traced(x):
+    def tracer(*_):
+        return None
+    sys.settrace(tracer)
+    pdb.Pdb().set_trace()
+    is_back = sys.gettrace() is tracer
+    sys.settrace(None)
+    return is_back
+
+def holds(x):
+    value = asyncio.Event()
+    pdb.held = weakref.ref(value)
+    pdb.Pdb().set_trace()
+    return x
+
 def reads(x):
     try:
         return sys.stdin.read(), input()
@@ -150,13 +165,15 @@ for name in {[one[0] for one in dialogues]}:
     sys.settrace(None)
     pdb.Pdb._last_pdb_instance = None
     print(client.submit(globals()[name], 1).result(), "<end>")
-print(client.submit(reads, 1).result())
+print(client.submit(traced, 1).result(), client.submit(holds, 1).result(), "<end>")
+print(client.submit(lambda: (gc.collect(), pdb.held())[1]).result(), client.submit(reads, 1).result())
 """
     with closing(Terminal(program(tmp_path, main), str(python))) as terminal:
         for _, *commands in dialogues:
             plain = dialogue(terminal, commands)
             assert " ".join(dialogue(terminal, commands)) == " ".join(plain)
-        terminal.shows("('end', 'TextIOWrapper', None)")
+        assert dialogue(terminal, ["c", "c"])[-2:] == ["True", "1"]
+        terminal.shows("None ('end', 'TextIOWrapper', None)")
         assert terminal.ended() == 0
 
 

@@ -43,7 +43,7 @@ class Console:
         #: Each piece with its usual stream, until it is known who reads it.
         self._output: list[tuple[TextIO, str]] = []
         self._is_input_open = self._has_read_input = False
-        self._is_announced = self._is_paused = self._has_turn = False
+        self._has_begun_dialogue = self._is_paused = self._has_turn = False
 
     def watch(self, stdin: TextIO) -> None:
         """If somebody may still write to this input, as under `isthmus run`, they wait for the output."""
@@ -92,9 +92,9 @@ class Console:
 
     def resume(self, *, keeps_turn: bool = False) -> None:
         """The task goes on."""
-        if self._is_announced and not keeps_turn:
+        if self._has_begun_dialogue and not keeps_turn:
             self._link.tell(messages.CONTINUED, self._take_output())
-            self._is_announced = False
+            self._has_begun_dialogue = False
         elif self._is_paused:
             self._link.tell(messages.STEPPING, "")
         self._is_paused = self._has_turn = False
@@ -109,7 +109,7 @@ class Console:
         if reason := self._refusals.get(_ANYWHERE) or self._refusals.get(self.place):
             raise Unanswered(reason)
         if not self._is_paused:
-            self._is_paused = self._is_announced = True
+            self._is_paused = self._has_begun_dialogue = True
             self._exchange(messages.PAUSED, self.place)
 
     def _exchange(self, kind: int, text: str) -> str:

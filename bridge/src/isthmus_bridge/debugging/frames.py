@@ -70,7 +70,7 @@ def formatted(stacks: list[tuple[str, list[FrameType]]]) -> str:
                 f"  ... {len(lines) - _FRAMES_MAX} frames left out"
             ]
         if lines:
-            parts += f"{title} (most recent call last):", *lines
+            parts += [f"{title} (most recent call last):", *lines]
     if len(stacks) > _STACKS_MAX:
         parts.append(f"... {len(stacks) - _STACKS_MAX} further stacks left out")
     return "\n".join(parts)

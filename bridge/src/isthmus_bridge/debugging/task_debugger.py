@@ -104,6 +104,12 @@ class TaskSession(debugger.Session):
             one._isthmus_leave(self)
         self.inline = None
 
+    def note_tracer(self) -> None:
+        """A debugger is about to replace it."""
+        tracer = sys.gettrace()
+        if not self.is_stopped and not any(tracer == one.trace_dispatch for one in self.debuggers):
+            self.outer_tracer = tracer
+
     def living_breakpoints(self) -> list[bdb.Breakpoint]:
         """`bdb` keeps those of all tasks in one class."""
         return [point for point in self.breakpoints if point in bdb.Breakpoint.bpbynumber]
@@ -135,9 +141,9 @@ class TaskDebugger(debugger.Debugger):
         if streams.is_standard_input(self._isthmus_input()):
             session = self._isthmus_join(_session())
             self._isthmus_frames = _task_frames(sys._getframe(1))
-            tracer = sys.gettrace()
-            if not session.is_stopped and not any(tracer == one.trace_dispatch for one in session.debuggers):
-                session.outer_tracer = tracer
+            # The `set_trace` of Python 3.14 has removed the tracer by now.
+            if not self._isthmus_place:
+                session.note_tracer()
         else:
             self._isthmus_own = None
         super().reset()
@@ -203,6 +209,9 @@ class TaskDebugger(debugger.Debugger):
         while saved:
             frame, flags = saved.popitem()
             frame.f_trace_lines, frame.f_trace_opcodes = flags
+        bottom = getattr(self, "botframe", None)
+        if bottom is not None and bottom.f_trace == self.trace_dispatch:
+            bottom.f_trace = None
         self.stopframe = self.returnframe = None
         shared = sys.modules["pdb"].Pdb
         if getattr(shared, "_last_pdb_instance", None) is self:
@@ -216,7 +225,7 @@ class TaskDebugger(debugger.Debugger):
             if not is_quiet:
                 print("isthmus: a breakpoint() in a command of the debugger does not stop")
             return False
-        self._isthmus_join(session)
+        self._isthmus_join(session).note_tracer()
         return super()._isthmus_may_stop(frame)
 
     def _isthmus_prepare(self, session: debugger.Session, frames: list[FrameType]) -> None:
