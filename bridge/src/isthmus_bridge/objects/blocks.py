@@ -3,30 +3,25 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import sys
-import threading
 import warnings
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.cancellation import TaskCancelled
-from isthmus_bridge.objects import awaitables, awaiting, running_loop, scopes, table, thrown
+from isthmus_bridge.objects import awaitables, awaiting, locks, running_loop, scopes, table, thrown
 from isthmus_bridge.objects.limits import LOCK_POLL_SECONDS
 from isthmus_bridge.objects.settings import Snapshot
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable
+    from collections.abc import Awaitable, Callable
 
     from isthmus_bridge.objects.runners import Runner
 
-_REENTRANT = (type(threading.RLock()), threading.Condition)
-_LOCKS = (type(threading.Lock()), threading.Semaphore, *_REENTRANT)
 #: These change their settings when they are made, and may be left twice.
 _EAGER = {"torch.set_grad_enabled", "joblib.parallel_config", "joblib.parallel_backend", "dask.set"}
 #: These keep the settings of a thread in compiled code that `settings` does not know.
 _NOT_ISOLATED = {"jax", "tensorflow", "mlx"}
-
-_holders: dict[scopes.Scope, Any] = {}
-"""The locks that open blocks hold."""
 
 
 class Context:
@@ -41,7 +36,11 @@ class Context:
         names = ("__aenter__", "__aexit__") if self._is_asynchronous else ("__enter__", "__exit__")
         if not all(hasattr(type(manager), name) for name in names):
             raise TypeError(f"an object of type {type(manager).__name__} is not a context manager")
-        self._enter, self._leave = (getattr(manager, name) for name in names)
+        locks.install()
+        # The guard of a lock must see `__enter__` at the time of the entry, and in the scope of the block.
+        self._enter: Callable[[], Any] = lambda: getattr(manager, names[0])()
+        self._leave = getattr(manager, names[1])
+        self._lock = locks.of_manager(manager)
         self._number, self._owns_outer = number, owns_outer
         self._outer = self._scope = scopes.present()
         self._runner: Runner | None = None
@@ -75,19 +74,13 @@ class Context:
 
     def _take_back(self) -> list[Any]:
         """Undo what the constructor has set, and return it."""
-        snapshot = Snapshot()
+        snapshot = Snapshot(contextvars.copy_context())
         self._leave(None, None, None)
         return list(snapshot.changes())
 
     def _must_wait(self) -> bool:
-        """Whether another block has this lock. Blocking on it would block that block too."""
-        lock = self._manager
-        if not isinstance(lock, _LOCKS):
-            return False
-        holders = [scope for scope, held in _holders.items() if held is lock]
-        if isinstance(lock, threading.Semaphore):
-            return bool(holders) and vars(lock)["_value"] == 0
-        return any(not isinstance(lock, _REENTRANT) or one not in self._scope.chain() for one in holders)
+        """Whether another Swift task has this lock. Blocking on it would block that task too."""
+        return self._lock is not None and locks.is_held_by_other(self._lock)
 
     def _run(self, method: Any, *args: Any) -> Any:
         return method(*args) if self._scope is self._outer else self._scope.run(method, *args)
@@ -114,8 +107,8 @@ class Context:
         if self._scope is self._outer:
             thrown.begin_catching(self)
             return value
-        if isinstance(self._manager, _LOCKS):
-            _holders[self._scope] = self._manager
+        if self._lock is not None:
+            locks.entered[self._scope] = self._lock
         self._scope.note_changes()
         self._scope.owns_globals = isinstance(
             self._manager, (contextlib.ExitStack, contextlib.AsyncExitStack)
@@ -173,5 +166,5 @@ class Context:
         if self._runner is not None and self._runner is not self._outer.runner:
             self._runner.close()
         if self._scope is not self._outer:
-            _holders.pop(self._scope, None)
+            locks.entered.pop(self._scope, None)
             self._scope.close()

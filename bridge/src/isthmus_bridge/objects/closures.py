@@ -7,7 +7,6 @@ task. What the closure does with handles thus runs in the thread that has called
 
 from __future__ import annotations
 
-import atexit
 import inspect
 import itertools
 import os
@@ -20,9 +19,15 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import _isthmus
 from isthmus_bridge import calls, endings, executor, neutral
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
-from isthmus_bridge.objects import awaiting, running_loop, scopes, table, thrown
-from isthmus_bridge.objects.limits import LOCK_POLL_SECONDS, STACK_RESERVE, WAITING_CALLS_MAX
-from isthmus_bridge.runtime import output, work
+from isthmus_bridge.objects import awaiting, locks, running_loop, scopes, table, thrown
+from isthmus_bridge.objects.limits import (
+    CLOSURES_EXAMINED_MAX,
+    LOCK_POLL_SECONDS,
+    STACK_RESERVE,
+    WAITING_CALLS_MAX,
+)
+from isthmus_bridge.runtime import finalization, output, work
+from isthmus_bridge.state import RestoreError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -184,9 +189,9 @@ class SwiftClosure:
         )
 
     def __get__(self, instance: Any, _owner: type | None = None) -> Any:
-        return (
-            self if instance is None or not self._parameters else types.MethodType(self._with_self, instance)
-        )
+        if instance is None or self._parameters == 0:
+            return self
+        return types.MethodType(self if self._parameters is None else self._with_self, instance)
 
     def _with_self(self, /, *args: Any, **kwargs: Any) -> Any:
         # One that has no parameter for `self` is a static method.
@@ -235,7 +240,7 @@ class SwiftClosure:
             # A request to stop may have interrupted the first try.
             stack.resume(callback)
             thrown.end_catching(callback)
-            scopes.activate(scopes.present())
+            scopes.present().go_on()
 
     def __deepcopy__(self, _memo: object = None) -> SwiftClosure:
         # As for a function. scikit-learn copies the parameters of an estimator.
@@ -254,8 +259,19 @@ held: dict[int, SwiftClosure] = {}
 
 def function(number: int, parameters: int | None, names: Sequence[str] = ()) -> SwiftClosure:
     """The closure with this number. It is the same object each time that Swift passes it."""
+    locks.install()
     held[number] = living[number] = living.get(number) or SwiftClosure(number, parameters, names)
     return held[number]
+
+
+def are_in_reach() -> bool:
+    """Whether Python's code may refer to a closure, and so could call it."""
+    # The references are those of `held` and of the argument, and the weak one is that of `living`.
+    return (
+        len(living) > min(len(held), CLOSURES_EXAMINED_MAX)
+        or max(map(sys.getrefcount, held.values()), default=0) > 2
+        or max(map(weakref.getweakrefcount, held.values()), default=0) > 1
+    )
 
 
 def _pause_greenlet() -> bool:
@@ -328,11 +344,12 @@ def _serve() -> Answer:
 def _serve_one() -> Answer | None:
     item = _isthmus.next()
     if item is None:
-        atexit._run_exitfuncs()
-        output.flush()
-        os._exit(0)
+        finalization.exit_here(finalization.SHUTDOWN)
     if item[0] not in {work.CALL, work.PLAIN_CALL}:
-        executor.current[0].handle(*item)
+        try:
+            executor.current[0].handle(*item)
+        except RestoreError as request:
+            finalization.exit_here(str(request))
         return None
     task, args, kwargs, codec = executor.current[0].load(item)
     value = task(*args, **kwargs)

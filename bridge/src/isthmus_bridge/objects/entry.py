@@ -5,17 +5,19 @@ from __future__ import annotations
 import builtins
 import operator
 import sys
-from types import BuiltinFunctionType
+from types import BuiltinFunctionType, MethodType
 from typing import TYPE_CHECKING, Any
 
 import _isthmus
 from isthmus_bridge import hints
+from isthmus_bridge.actors import resident
 from isthmus_bridge.cancellation import TIMED_OUT, TaskCancelled
 from isthmus_bridge.neutral import Packed
 from isthmus_bridge.objects import (
     awaitables,
     awaiting,
     copies,
+    locks,
     recipes,
     running_loop,
     scopes,
@@ -24,8 +26,9 @@ from isthmus_bridge.objects import (
     thrown,
     verbs,
 )
-from isthmus_bridge.objects.closures import Answer, stack
+from isthmus_bridge.objects.closures import Answer, are_in_reach, stack
 from isthmus_bridge.objects.table import EXHAUSTED, SUSPENDED, VERBS, objects, released
+from isthmus_bridge.runtime import finalization
 from isthmus_bridge.runtime.after_import import after_import
 
 if TYPE_CHECKING:
@@ -45,14 +48,12 @@ class PythonInterpreter:
 
     def __init__(self, output_bytes: int = 0) -> None:
         objects.update({table.NAMES: _Names(), VERBS: verbs})
+        resident.ends_with_process = True
+        finalization.tables.append(objects)
         after_import("asyncio", running_loop.adapt)
         if output_bytes:
             table.Client.is_old = False
             _isthmus.keep_output(output_bytes)
-
-    def __stop__(self) -> None:
-        """Drop the objects, as Python does at its exit. A file that is still open then writes its buffer."""
-        objects.clear()
 
 
 class _Names:
@@ -176,11 +177,15 @@ class _Request:
         return copies.reply(value) if plain is None else Packed(plain)
 
     def _run(self, scope: scopes.Scope, function: Callable[..., Any], *args: Any) -> Any:
+        if locks.acquired:
+            function, args = locks.run_as, (self._caller, function, *args)
+        # That of the code which waits for a closure, and on top of which this request runs.
+        below = scopes.current.get(None) and scopes.present()
+        if type(below) is scopes.CallScope:
+            below.note_variables()
         # The body of a closure sees the context variables of the code that has called it.
-        if self.flags & (IS_NESTED | IS_ANSWER) and (
-            scopes.current.get(None) is scope or not scopes.is_main_thread()
-        ):
-            scopes.activate(scope)
+        if self.flags & (IS_NESTED | IS_ANSWER) and (below is scope or not scopes.is_main_thread()):
+            scope.go_on()
             return function(*args)
         return scope.run(function, *args)
 
@@ -207,16 +212,25 @@ class _Request:
         if flags & TAKES_COROUTINES or table.Client.takes_coroutines:
             table.Client.takes_coroutines = bool(flags & TAKES_COROUTINES)
         function = table.find(self._target, self.path)
+        has_closure = stack.is_used and bool(flags & HAS_PLACES) and recipes.has_closure(args, kwargs)
         if flags & HAS_PLACES:
             args, handles = recipes.fill(args, kwargs)
         is_verb = self._target == VERBS
+        owner = function.__self__ if type(function) in (BuiltinFunctionType, MethodType) else None
+        if type(owner) in locks.OWNED and function.__name__ in locks.TAKING:
+            return locks.acquire(owner, self._caller, args, kwargs)
         if (args or kwargs) and not is_verb and type(function) is not BuiltinFunctionType:
             args, kwargs = (
                 _bind_around(handles, function, args, kwargs)
                 if handles
                 else hints.bind(function, args, kwargs)
             )
-        value = running_loop.call(function, args, kwargs, bool(flags & OWNS_BLOCK))
+        parts = function, args, kwargs, bool(flags & OWNS_BLOCK)
+        if stack.is_used and _needs_scope(function, owner):
+            scope = scopes.CallScope(self.number, scopes.present(), has_closure=has_closure)
+            value = scope.call(running_loop.call, *parts)
+        else:
+            value = running_loop.call(*parts)
         return value if is_verb else self._result(function, value)
 
     def _result(self, function: Any, value: Any) -> Any:
@@ -231,6 +245,19 @@ class _Request:
         elif flags & IS_FOR_TAKER:
             table.unused[self.number] = True
         return value
+
+
+def _needs_scope(function: Any, owner: Any) -> bool:
+    """Whether a call could wait for a closure, and has no scope yet that hides its state meanwhile."""
+    return (
+        type(scopes.present()) is not scopes.CallScope
+        and function is not verbs.same
+        and function is not verbs.Context
+        and type(owner) is not verbs.Context
+        and not table.Client.is_old
+        and scopes.is_main_thread()
+        and are_in_reach()
+    )
 
 
 def _bind_around(

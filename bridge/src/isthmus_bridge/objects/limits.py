@@ -6,6 +6,9 @@ SMALL_LENGTH_MAX = 1024
 WAITING_CALLS_MAX = 8
 """While this many calls wait for closures, other callers wait too. The calls share one stack."""
 
+CLOSURES_EXAMINED_MAX = 64
+"""With more closures, asking whether Python refers to one takes longer than assuming it."""
+
 RAISED_KEPT_MAX = 8
 """Exceptions that are kept in case Swift throws them back. Each keeps the frames of its traceback alive."""
 
@@ -26,6 +29,9 @@ CLEANUP_SECONDS = 0.25
 
 LOCK_POLL_SECONDS = 0.005
 """How often a block looks whether another one has released its lock: a few round trips."""
+
+LOCK_WAIT_SECONDS = 2.0
+"""How long a call waits for a thread to release a lock that a Swift task has taken. Others wait too."""
 
 CALLERS_KEPT_MAX = 4096
 """The Swift tasks whose asyncio tasks are kept, at some 3 KB each. Swift does not say when a task ends."""

@@ -32,6 +32,14 @@ class Loop(asyncio.SelectorEventLoop):
         """Each step of a task passes here."""
         return super().call_soon(_in_scope, *args, **kwargs)
 
+    def run_forever(self) -> None:
+        """A function that runs this loop itself has its own settings again afterwards."""
+        try:
+            super().run_forever()
+        finally:
+            if self._is_done is bool:
+                scopes.activate(scopes.present())
+
     def has_work(self) -> bool:
         """Whether anything could happen if it ran. asyncio has no public way to ask."""
         inner = vars(self)
@@ -98,5 +106,5 @@ class Loop(asyncio.SelectorEventLoop):
 
 
 def _in_scope(callback: Callable[..., object], *args: Any) -> None:
-    scopes.activate(scopes.current.get(scopes.ROOT))
+    scopes.activate(scopes.present())
     callback(*args)

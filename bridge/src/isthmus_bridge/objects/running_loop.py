@@ -13,7 +13,7 @@ import functools
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.objects import awaiting, scopes
+from isthmus_bridge.objects import awaiting, scopes, top_level
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -37,12 +37,12 @@ def call(function: Any, args: Sequence[Any], kwargs: dict[str, Any], owns_block:
     if "asyncio" in sys.modules and (
         not scopes.is_main_thread() or sys.modules["asyncio"]._get_running_loop()
     ):
-        return function(*args, **kwargs)
+        return top_level.call(function, args, kwargs)
     own: Runner | None = None
     try:
         if "asyncio" in sys.modules:
             own = _prepare(function, owns_block)
-        return function(*args, **kwargs)
+        return top_level.call(function, args, kwargs)
     finally:
         if _shown:
             _hide()
@@ -132,7 +132,7 @@ def adapt(asyncio: Any) -> None:
 
 def _would_end_call(frame: FrameType | None) -> bool:
     """Whether no handler could catch an exception in this frame. Code that only probes for a loop has one."""
-    while frame is not None and frame.f_code is not call.__code__:
+    while frame is not None and frame.f_code is not top_level.call.__code__:
         code: Any = dis.Bytecode(frame.f_code)
         if sys.version_info >= (3, 11):
             guarded = [(one.start, one.end) for one in code.exception_entries]

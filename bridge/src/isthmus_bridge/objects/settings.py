@@ -20,6 +20,7 @@ from isthmus_bridge.objects.limits import SETTINGS_DEPTH_MAX, SETTINGS_LENGTH_MA
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from contextvars import Context
 
 _ABSENT = object()
 _probe = threading.local()
@@ -45,10 +46,11 @@ class Setting(NamedTuple):
 
 
 class Snapshot:
-    """The present values of all settings."""
+    """The present values of the settings of this thread, and if it `has_globals`, of the process."""
 
-    def __init__(self) -> None:
-        self._values = [(one, one.read()) for one in (*_of_process(), *_of_torch())]
+    def __init__(self, variables: Context, *, has_globals: bool = True) -> None:
+        settings = *(_of_process() if has_globals else ()), *_of_torch(), *_of_decimal(variables)
+        self._values = [(one, one.read()) for one in settings]
         self._dicts: dict[int, tuple[dict[Any, Any], dict[Any, Any], bool]] = {}
         for _, value in self._values[:]:
             if isinstance(value, dict):
@@ -80,8 +82,8 @@ class Snapshot:
 def is_same(first: Any, second: Any) -> bool:
     """Compare without running code of the values."""
     if type(first) is type(second) is tuple:
-        return len(first) == len(second) and all(map(operator.is_, first, second))
-    return first is second or (type(first) is type(second) is str and first == second)
+        return len(first) == len(second) and all(map(is_same, first, second))
+    return first is second or (type(first) is type(second) and type(first) in (str, int) and first == second)
 
 
 def _entry(container: dict[Any, Any], key: Any, *, is_global: bool) -> Setting:
@@ -146,6 +148,24 @@ def _change_folder(path: str) -> None:
     # A folder that was deleted cannot be entered again.
     with contextlib.suppress(FileNotFoundError):
         os.chdir(path)
+
+
+_DECIMAL = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
+_read_decimal = operator.attrgetter(*_DECIMAL)
+
+
+def _of_decimal(variables: Context) -> Iterator[Setting]:
+    """`getcontext().prec = 3` changes an object that the copies of a context variable share."""
+    if (find := getattr(sys.modules.get("decimal"), "getcontext", None)) is None:
+        return
+    context = variables.run(find)
+
+    def write(values: tuple[Any, ...]) -> None:
+        for name, value in zip(_DECIMAL, values, strict=False):
+            setattr(context, name, value)
+        context.traps = dict(zip(context.traps, values[len(_DECIMAL) :], strict=True))
+
+    yield Setting(id(context), lambda: (*_read_decimal(context), *context.traps.copy().values()), write)
 
 
 _inference: list[Any] = []
