@@ -73,6 +73,8 @@ def announce(words: str) -> None:
     """Tell the worker that this process ends now. Must be called on the main thread."""
     import _isthmus
 
+    # The worker answers by stopping what it takes to be running, which must not interrupt the end.
+    signal.signal(_isthmus.STOP_SIGNAL, lambda *_: None)
     _isthmus.failed(words)
     client_features.executor_ends.set()
     _hand_over()
