@@ -126,6 +126,27 @@ def test_an_actor_that_is_killed_in_a_call_does_not_wait_for_its_threads(cluster
     assert call.exception(WAIT) is not None
 
 
+def test_an_idle_actor_finishes_its_threads_if_it_is_closed_but_not_if_it_is_killed(
+    cluster, tmp_path
+) -> None:
+    class Server:
+        def start(self, gate, proof):
+            threading.Thread(target=lambda: (tasks.wait_for_file(gate), proof.touch())).start()
+            return os.getpid()
+
+    gate, closed, killed = str(tmp_path / "gate"), cluster.actor(Server), cluster.actor(Server)
+    closed.start(gate, tmp_path / "closed").result(WAIT)
+    process = Path("/proc", str(killed.start(gate, tmp_path / "killed").result(WAIT)))
+    began = time.monotonic()
+    closed.close()
+    killed.kill()
+    eventually(lambda: not process.exists(), "the killed process ends")
+    assert time.monotonic() - began < 15
+    Path(gate).touch()
+    eventually((tmp_path / "closed").exists, "the thread of the closed actor finishes")
+    assert not (tmp_path / "killed").exists()
+
+
 def test_a_timeout_that_is_no_number_is_refused(monkeypatch) -> None:
     monkeypatch.setenv("ISTHMUS_EXIT_TIMEOUT", "soon")
     with pytest.raises(Exception, match="ISTHMUS_EXIT_TIMEOUT is a whole number of seconds"):

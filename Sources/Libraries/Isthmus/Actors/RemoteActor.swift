@@ -100,7 +100,15 @@ public struct RemoteActor: Sendable {
             try await pool.kill()
             return wasAlive
         }
-        return try await ServiceEndpoint(try await client, "actors", id).call("kill").decoded()
+        // A scheduler before 0.4.0 lacks this verb, and the next call reports any other failure.
+        _ = try? await ServiceEndpoint(try await client, "actors", id).call("hurry")
+        return try await end()
+    }
+
+    /// Ends the actor, whose process then has the usual time for its threads and exit handlers.
+    @discardableResult
+    func end() async throws -> Bool {
+        try await ServiceEndpoint(try await client, "actors", id).call("kill").decoded()
     }
 
     /// Stops this client's streams of the actor, waits for its other calls, then ends the actor.
@@ -110,7 +118,7 @@ public struct RemoteActor: Sendable {
         if case .whole(let pool)? = pool { return try await pool.close() }
         if case .member(let pool, _)? = pool { pool.sendWaitingCalls() }
         try await awaitCalls()
-        try await kill()
+        try await end()
     }
 
     func awaitCalls() async throws {

@@ -261,7 +261,7 @@ final class PoolMembership: Sendable {
     private func remove(_ replicas: [Replica]) async {
         for replica in replicas {
             do {
-                try await replica.actor.kill()
+                try await replica.actor.end()
             } catch {
                 guard options.outlivesClient else { continue }
                 dispatcher.session.logger.warning(
@@ -273,7 +273,9 @@ final class PoolMembership: Sendable {
         }
     }
 
-    func kill() async throws {
+    func kill() async throws { try await end { try await $0.kill() } }
+
+    private func end(_ one: (RemoteActor) async throws -> Bool) async throws {
         state.withLock { $0.isOver = true }
         let replicas = dispatcher.state.withLock { state in
             state.isPaused = true
@@ -281,7 +283,7 @@ final class PoolMembership: Sendable {
         }
         defer { dispatcher.update { state, _, _ in state.isPaused = false } }
         for replica in replicas {
-            try await replica.actor.kill()
+            _ = try await one(replica.actor)
             dispatcher.state.withLock { _ in replica.health = .ended(Self.closed) }
         }
     }
@@ -296,7 +298,7 @@ final class PoolMembership: Sendable {
         for replica in dispatcher.state.withLock({ $0.queue.replicas }) {
             try await replica.actor.awaitCalls()
         }
-        try await kill()
+        try await end { try await $0.end() }
     }
 
     private func countRestarts() {

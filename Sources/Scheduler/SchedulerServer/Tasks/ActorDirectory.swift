@@ -72,7 +72,8 @@ final class ActorDirectory: Part {
     /// kills.
     func lookUp(for call: ServiceCall, during take: () throws(WireError) -> Void) throws(WireError) {
         service.concerned = actors(named: call.name).map {
-            (tasks[$0].id, row(ofActor: $0, isAlone: !call.name.isEmpty))
+            let worker = core.actor($0)?.worker.flatMap { peers.worker($0) }?.about.session
+            return (tasks[$0].id, row(ofActor: $0, isAlone: !call.name.isEmpty), worker)
         }
         let running = call.attempt.flatMap { core.task($0.task) }.flatMap { core.snapshot(of: $0) }
         service.isCallerRunning = running?.phase == .assigned && running?.attempt == call.attempt?.number

@@ -23,7 +23,7 @@ final class ActorService: HostedService {
     private(set) var named: [String: [TaskID]] = [:]
     private(set) var ended = BoundedTable<TaskID, FirstCause>(capacity: Limits.endedActorsKept)
     /// The living actors that the next call names, and whether that call comes from a running attempt.
-    var concerned: [(id: TaskID, row: NeutralValue)] = []
+    var concerned: [(id: TaskID, row: NeutralValue, worker: SessionID?)] = []
     var isCallerRunning = false
     /// For the directory to cancel.
     var killed: [TaskID] = []
@@ -57,13 +57,25 @@ final class ActorService: HostedService {
             guard call.name.isEmpty else { return host.answer(call, .array(Array(rows.values))) }
             try host.list(call, names: rows.keys) { rows[$0] }
         case "find": host.answer(call, concerned.first?.row ?? .null)
+        case "hurry":
+            hurry(host)
+            host.answer(call, .null)
         case "kill":
+            // Clients also close actors with this verb, but an operator does not.
+            if call.caller.kind == .guest { hurry(host) }
             killed += concerned.map(\.id)
             host.answer(call, .bool(!concerned.isEmpty))
         case "save": try save(call, host)
         case "load":
             host.answer(call, .null, values: checkpoints[call.name].map { [$0] } ?? [])
         default: throw call.unknownVerb
+        }
+    }
+
+    /// Tells the workers not to wait long for the threads and exit handlers of these actors.
+    private func hurry(_ host: ServiceHost) {
+        for case (let id, _, let worker?) in concerned {
+            host.send(Array("\(id)".utf8), of: self, to: worker)
         }
     }
 

@@ -37,7 +37,7 @@ final class ExecutorProcess {
     var isEnding = false
     /// Whether it was retired, and may first wait for the tasks that it has submitted.
     var isReplaced = false
-    /// Whether its actor was ended while calls were running.
+    /// Whether its actor was killed, or was ended while calls were running.
     var isHurried = false
     /// When it gives up its slot, if it is still ending then.
     var detachAt = Instant.distantFuture

@@ -14,7 +14,7 @@ extension Limits {
     fileprivate static let exitTimeoutMax = Interval.seconds(3_600)
     /// After the timeout, an executor takes up to 5 s to finalise its objects, and then exits by itself.
     fileprivate static let exitOvertime = Interval.seconds(6)
-    /// For an actor that is ended in the middle of a call: enough for a request or two.
+    /// For an actor that is killed, or ended in the middle of a call: enough for a request or two.
     static let hurriedExitTimeout = Interval.seconds(2)
     /// Most executors have ended by then, so their successors do not meet their ports and file locks.
     static let slotKeptAtExit = Interval.milliseconds(100)
@@ -27,6 +27,8 @@ extension Limits {
 package enum OrderlyEnd {
     /// How the record `failed` begins if the executor has begun to end by itself.
     static let announcement = "planned: ending: "
+    /// Its messages name an actor that is about to be killed, and not closed.
+    static let actorService = "actors"
     private static let variable = "ISTHMUS_EXIT_TIMEOUT"
     private static let givenUp = Atomic(false)
 

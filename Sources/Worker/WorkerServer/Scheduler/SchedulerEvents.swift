@@ -94,6 +94,12 @@ extension WorkerLoop {
                 absorb(.executorOutdated(executor))
                 return core.isOutdated(executor)
             }
+        case OrderlyEnd.actorService:
+            let actor = TaskID(String(decoding: message.bytes, as: UTF8.self))
+            let attempt = core.heldAttempts().last { $0.id.task == actor }?.id
+            if let executor = attempt.flatMap({ core.executor(running: $0) }) {
+                executors[executor]?.isHurried = true
+            }
         default: parts.take(message)
         }
     }

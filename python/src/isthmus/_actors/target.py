@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -11,7 +12,7 @@ from .. import _current
 from .._ledger import label_of
 from .._owner import engine_of
 from .._streams.reader import Reader
-from ..errors import ForkedClientError, RemoteError
+from ..errors import ForkedClientError, RemoteError, ServiceError
 from ..future import Future
 from ..options import ActorRole, SwiftFunction, TaskOptions
 from . import limits
@@ -119,7 +120,7 @@ class Target:
         """End the actor after this client's calls. Its creator learns once if `__stop__` has failed."""
         self.wait_for_calls()
         had_ended = self.has_ended
-        self.kill()
+        self._end()
         if self._host is not None and self.has_ended and not had_ended:
             before, found, line = self._host.output.stderr.rpartition(actors.STOP_FAILED)
             if found:
@@ -127,6 +128,13 @@ class Target:
                 raise RemoteError(kind, f"{message} (while the actor {self.about.type} was stopping)", before)
 
     def kill(self) -> None:
+        """End the actor, and give its process little time for threads and exit handlers."""
+        # A scheduler before 0.4.0 lacks this verb, and the next call reports any other failure.
+        with contextlib.suppress(ServiceError):
+            request(self.client(), "hurry", self.id)
+        self._end()
+
+    def _end(self) -> None:
         """End the actor. Its creator also waits until it has cleaned up."""
         client = self.client()
         request(client, "kill", self.id).result()
