@@ -30,6 +30,10 @@ def anything(extra: dict[str, Any] | None = None) -> str:
     return repr(extra)
 
 
+def beside_union(payload: dict[str, int], key: str | bytes) -> str:
+    return repr((payload, key))
+
+
 def is_task(tags: dict[str, str] | None = None, extra: dict[str, Any] | None = None) -> bool:
     """An interpreter runs each call for `isthmus_bridge.objects`."""
     return not any("objects" in Path(frame.filename).parts for frame in inspect.stack(0))

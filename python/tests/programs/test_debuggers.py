@@ -177,7 +177,8 @@ print(client.submit(lambda: (gc.collect(), pdb.held())[1]).result(), client.subm
         assert terminal.ended() == 0
 
 
-def test_without_a_terminal_each_goes_on(tmp_path):
+def test_without_a_terminal_each_goes_on(tmp_path, monkeypatch):
+    monkeypatch.delenv("IPY_TEST_SIMPLE_PROMPT")
     names = ["post_mortem", "pm", "run", "runcall", "instance", "subclass", "ipython", "hook", "scripted"]
     main = f"""
 for name in {names}:

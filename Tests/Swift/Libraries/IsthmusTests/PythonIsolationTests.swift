@@ -38,6 +38,37 @@ import Testing
         #expect(try await module.log.value(as: [String].self) == round + round + ["call"])
     }
 
+    @Test func `Tasks take turns in the lock of another library`() async throws {
+        let module = try await PythonInterpreter.shared.makeModule(
+            "import multiprocessing\nlock, inside = multiprocessing.RLock(), []")
+        try await withThrowingDiscardingTaskGroup { tasks in
+            for _ in 0..<3 {
+                tasks.addTask {
+                    try await module.lock.with { _ in
+                        try await module.inside.append(1)
+                        for _ in 0..<20 { #expect(try await module.inside.elementCount() == 1) }
+                        try await module.inside.pop()
+                    }
+                }
+            }
+        }
+    }
+
+    @Test func `A thread that calls a closure does not hold up the end`() async throws {
+        let python = try await SharedCluster.client.makeInterpreter()
+        try await python.exec(
+            """
+            import threading
+            def call(f):
+                threading.main_thread().join()
+                try: f()
+                except RuntimeError: pass
+            """)
+        try await python.import("threading").Thread(target: python.call, args: [PythonFunction { 1 }]).start()
+        let time = await ContinuousClock().measure { await python.close() }
+        #expect(time < .seconds(20))
+    }
+
     @Test(.needs(.packages("numpy")))
     func `Only its closure sees the settings of a call that waits`() async throws {
         let module = try await PythonInterpreter.shared.makeModule(

@@ -96,6 +96,10 @@ private struct Sale: Codable, Equatable {
         #expect(try await module.nullable(weights: ["b": 1, "a": 2]) == "{'b': 1, 'a': 2}")
         #expect(try await module.union(columns: ["b": "x", "a": "y"]) == "{'b': 'x', 'a': 'y'}")
         #expect(try await module.anything(extra: ["b": 1, "a": 0.5]) == "{'b': 1, 'a': 0.5}")
+        let (key, expected) = ("k", "({'b': 1, 'a': 2}, 'k')")
+        #expect(try await module.besideUnion(payload: ["b": 1, "a": 2], key: key) == expected)
+        #expect(try await module.besideUnion(payload: ["b": 1, "a": 2], key: "k") == expected)
+        #expect(try await module.besideUnion(payload: ["b": 1, "a": 2], key: .string(key)) == expected)
         let all = try await module.several(
             headers: ["b": "", "a": ""], extra: ["d": 1, "c": nil], by: ["f": 1.5, "e": 2.5])
         #expect(all == "({'b': '', 'a': ''}, {'d': 1, 'c': None}, {'f': 1.5, 'e': 2.5})")

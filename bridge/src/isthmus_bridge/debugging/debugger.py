@@ -47,6 +47,13 @@ class Debugger(_Base):
     #: Of the call of `set_trace`. Before Python 3.13, pdb stops only at the line after it.
     _isthmus_place = ""
 
+    def __init__(self, *args: Any, **options: Any) -> None:
+        # IPython's full prompt reads descriptor 0 from another thread, and finds no terminal there. This is
+        # what IPY_TEST_SIMPLE_PROMPT sets, a variable that the user's other processes must not inherit.
+        if "IPython.terminal.debugger" in sys.modules and not os.isatty(0):
+            vars(sys.modules["IPython.terminal.debugger"])["_use_simple_prompt"] = True
+        super().__init__(*args, **options)
+
     def set_trace(self, frame: FrameType | None = None, **options: Any) -> None:
         """Enter the debugger at this frame, or at that of the caller."""
         frame = frame or sys._getframe(1)

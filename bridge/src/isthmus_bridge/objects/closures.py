@@ -74,6 +74,13 @@ class _Stack:
         self._calls: list[_Call] = []
         self._queued: set[_Callback] = set()
         self._changed = threading.Condition()
+        self._is_over = False
+
+    def end(self) -> None:
+        """The process ends, so no call will come on which a thread could reach Swift."""
+        with self._changed:
+            self._is_over = True
+            self._changed.notify_all()
 
     def is_occupied(self) -> bool:
         """Whether a call that has nothing to do with the waiting ones must be put off."""
@@ -149,6 +156,11 @@ class _Stack:
         with self._changed:
             self._queued.add(callback)
             while True:
+                if self._is_over:
+                    raise RuntimeError(
+                        "a Swift closure cannot be called while its interpreter ends: wait for this thread "
+                        "before you close the interpreter or the client"
+                    )
                 last = self._calls[-1] if self._calls else None
                 if last is not None and last.is_open and last.waiting is None:
                     break
@@ -170,6 +182,7 @@ class _Stack:
 
 
 stack = _Stack()
+finalization.when_announced.append(stack.end)
 
 
 class SwiftClosure:

@@ -11,6 +11,7 @@ import atexit
 import contextvars
 import functools
 import gc
+import inspect
 import sys
 import threading
 import time
@@ -51,7 +52,12 @@ def of_manager(manager: Any) -> Any:
     """The lock that a context manager is or stands for, or None."""
     if isinstance(manager, threading.Condition):
         return vars(manager)["_lock"]
-    return manager if isinstance(manager, (_RLOCK, *_EXCLUSIVE)) else None
+    if isinstance(manager, (_RLOCK, *_EXCLUSIVE)):
+        return manager
+    # Other libraries imitate these, and take all Swift tasks for one thread. A semaphore may let several in.
+    has = functools.partial(inspect.getattr_static, manager, default=None)
+    is_lock = has("acquire") and has("release") and not has("__aenter__") and not has("get_value")
+    return manager if is_lock else None
 
 
 def _is_taken(lock: Any) -> bool:
@@ -66,7 +72,7 @@ def is_held_by_other(lock: Any) -> bool:
     chain = scopes.present().chain()
     blocks = [scope for scope, held in entered.items() if held is lock]
     if not isinstance(lock, (_RLOCK, *_EXCLUSIVE)):
-        # A condition may have a lock of any class.
+        # Of the lock of another library, only the blocks are known.
         return any(one not in chain for one in blocks)
     if not _is_taken(lock):
         return False

@@ -34,6 +34,7 @@ __all__ = [
     "order_young_objects",
     "tables",
     "timeout",
+    "when_announced",
 ]
 
 ENDING: Final = "planned: ending: "
@@ -46,6 +47,9 @@ _TIMEOUT_SIGNAL: Final = signal.NSIG - 9
 
 tables: Final[list[dict[Any, Any]]] = []
 """Where the bridge keeps objects of users, which are to be finalised like the globals of a script."""
+
+when_announced: Final[list[Callable[[], None]]] = []
+"""These release the threads that wait for further tasks, so that Python does not wait for those in vain."""
 
 
 class ExitTimeout(BaseException):
@@ -77,6 +81,8 @@ def announce(words: str) -> None:
     signal.signal(_isthmus.STOP_SIGNAL, lambda *_: None)
     _isthmus.failed(words)
     client_features.executor_ends.set()
+    for release in when_announced:
+        release()
     _hand_over()
     _interrupt_later(_isthmus.failed, threading.Event())
     # This needs no GIL, and so also names compiled code or a `__del__` that does not return.

@@ -2,7 +2,7 @@
 // Format 2.
 // swift-format-ignore-file
 //
-// Typed: 6 of 6 functions and methods with complete hints, 0 of them with a class of another package.
+// Typed: 7 of 7 functions and methods with complete hints, 0 of them with a class of another package.
 
 import Foundation
 import Isthmus
@@ -185,6 +185,56 @@ struct Ordering: Sendable {
         ]).value(String.self, at: self.pythonPlace)
     }
 
+    @discardableResult
+    func besideUnion(
+        payload: Swift.KeyValuePairs<some Swift.StringProtocol & Sendable, Int>,
+        key: StringOrData,
+        options: TaskOptions? = nil
+    ) async throws -> String {
+        try await PythonBinding("beside_union", [
+            .pass(PythonBinding.Ordered(payload)),
+            .pass(key)
+        ]).value(String.self, at: self.pythonPlace, options)
+    }
+
+    @discardableResult
+    func besideUnion(
+        payload: Swift.KeyValuePairs<some Swift.StringProtocol & Sendable, Int>,
+        key: any StringOrDataMember,
+        options: TaskOptions? = nil
+    ) async throws -> String {
+        try await PythonBinding("beside_union", [
+            .pass(PythonBinding.Ordered(payload)),
+            .pass(key)
+        ]).value(String.self, at: self.pythonPlace, options)
+    }
+
+    @_disfavoredOverload
+    @discardableResult
+    func besideUnion(
+        payload: [String: Int],
+        key: StringOrData,
+        options: TaskOptions? = nil
+    ) async throws -> String {
+        try await PythonBinding("beside_union", [
+            .pass(payload),
+            .pass(key)
+        ]).value(String.self, at: self.pythonPlace, options)
+    }
+
+    @_disfavoredOverload
+    @discardableResult
+    func besideUnion(
+        payload: [String: Int],
+        key: any StringOrDataMember,
+        options: TaskOptions? = nil
+    ) async throws -> String {
+        try await PythonBinding("beside_union", [
+            .pass(payload),
+            .pass(key)
+        ]).value(String.self, at: self.pythonPlace, options)
+    }
+
     /// An interpreter runs each call for `isthmus_bridge.objects`.
     @discardableResult
     func isTask<_Key: Swift.StringProtocol & Sendable>(
@@ -278,7 +328,29 @@ struct Ordering: Sendable {
         }
     }
 
+    /// `str | bytes`
+    indirect enum StringOrData: Codable, Hashable, Sendable {
+        case string(String)
+        case data(Data)
+
+        init(from decoder: any Decoder) throws {
+            self = try PythonBinding.member(decoder, [
+                { .string(try $0.decode(String.self)) },
+                { .data(try $0.decode(Data.self)) }
+            ])
+        }
+
+        func encode(to encoder: any Encoder) throws {
+            var container = encoder.singleValueContainer()
+            switch self {
+            case .string(let value): try container.encode(value)
+            case .data(let value): try container.encode(value)
+            }
+        }
+    }
+
     protocol DictOfStringAndStringOrListOfStringOrStringMember: Encodable, Sendable {}
+    protocol StringOrDataMember: Encodable, Sendable {}
 }
 
 extension Ordering.DictOfStringAndStringOrListOfStringOrString: ExpressibleByStringInterpolation, ExpressibleByArrayLiteral {
@@ -290,7 +362,14 @@ extension Ordering.DictOfStringAndDoubleOrInt: ExpressibleByIntegerLiteral {
     init(integerLiteral value: Int) { self = .int(value) }
 }
 
+extension Ordering.StringOrData: ExpressibleByStringInterpolation {
+    init(stringLiteral value: String) { self = .string(value) }
+}
+
 extension Array: Ordering.DictOfStringAndStringOrListOfStringOrStringMember where Element == String {}
 extension Dictionary: Ordering.DictOfStringAndStringOrListOfStringOrStringMember where Key == String, Value == String {}
 extension Ordering.DictOfStringAndStringOrListOfStringOrString: Ordering.DictOfStringAndStringOrListOfStringOrStringMember {}
 extension String: Ordering.DictOfStringAndStringOrListOfStringOrStringMember {}
+extension Ordering.StringOrData: Ordering.StringOrDataMember {}
+extension String: Ordering.StringOrDataMember {}
+extension Data: Ordering.StringOrDataMember {}

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
+import re
 from collections.abc import Iterator
 from inspect import Parameter
 from typing import Final
@@ -56,8 +58,9 @@ class Holder:
             distinct.setdefault(loose.identity(), loose)
         has_ordered = False
         if len(written) == 1 and not added and _may_add_ordered(list(distinct.values())):
-            for order in orders(written[0].inputs):
-                ordered = Call(self.registry, written[0], context, self.known, order=order)
+            kinds = [False, True] if _has_loose_unions(list(distinct.values())) else [False]
+            for order, is_loose in itertools.product(orders(written[0].inputs), kinds):
+                ordered = Call(self.registry, written[0], context, self.known, is_loose=is_loose, order=order)
                 # An actor could not take it.
                 if ordered.has_only_values or self.is_module or not self.has_tasks:
                     has_ordered = True
@@ -138,12 +141,22 @@ class Holder:
 
 
 def _may_add_ordered(calls: list[Call]) -> bool:
-    """A literal is a `Dictionary` unless all these are disfavoured, so only mappings may tell them apart."""
-    inputs = calls[0].overload.inputs
-    slots = zip(inputs, calls[0].slots, calls[-1].slots, strict=True)
-    return any(map(ordered_mapping, inputs)) and all(
-        ordered_mapping(one) or strict == loose for one, strict, loose in slots
-    )
+    """A literal is a `Dictionary` unless all these are disfavoured, and then Swift may choose any of them."""
+    has_mapping = any(map(ordered_mapping, calls[0].overload.inputs))
+    return has_mapping and (not _loosened(calls) or _has_loose_unions(calls))
+
+
+def _loosened(calls: list[Call]) -> list[str]:
+    """The types that the loose call has in place of those of the strict one, apart from mappings."""
+    slots = zip(calls[0].overload.inputs, calls[0].slots, calls[-1].slots, strict=True)
+    return [loose[1].type for one, strict, loose in slots if strict != loose and not ordered_mapping(one)]
+
+
+def _has_loose_unions(calls: list[Call]) -> bool:
+    """Whether those are all unions. A member then means the same in both calls, if both or none is a task."""
+    kinds = _loosened(calls)
+    are_unions = all(re.fullmatch(r"\(?any \w+Member_*(\)\?)?", kind) for kind in kinds)
+    return bool(kinds) and are_unions and can_be_task(calls[0]) == can_be_task(calls[-1])
 
 
 def _unlabelled(method: Method) -> Method:
