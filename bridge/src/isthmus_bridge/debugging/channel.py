@@ -18,6 +18,8 @@ POLL_SECONDS: Final = 0.02
 ENDED: Final = "its task has ended"
 _WITHOUT_TASK: Final = "it is in an initializer, a child process or a thread without a task"
 _EXECUTOR: Final = os.getpid()
+#: Pickles of release 504d8a58 may name it here.
+Unanswered: Final = messages.Unanswered
 
 _answers: Final[dict[int, list[tuple[int, str]]]] = {}
 """For each debugger that has paused its task, what it has received."""

@@ -9,16 +9,13 @@ import stat
 from typing import TYPE_CHECKING, Final, Protocol
 
 from isthmus_bridge.debugging import messages
+from isthmus_bridge.debugging.messages import Unanswered
 
 if TYPE_CHECKING:
     from typing import TextIO
 
 #: The key of a refusal that holds for every place.
 _ANYWHERE: Final = ""
-
-
-class Unanswered(BaseException):
-    """Nobody answers the debugger, for the reason in the message. pdb would catch an `Exception`."""
 
 
 class Link(Protocol):

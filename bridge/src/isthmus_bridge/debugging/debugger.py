@@ -12,7 +12,8 @@ import types
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.debugging import streams
-from isthmus_bridge.debugging.console import Console, Link, Unanswered
+from isthmus_bridge.debugging.console import Console, Link
+from isthmus_bridge.debugging.messages import Unanswered
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine, Generator, Iterator

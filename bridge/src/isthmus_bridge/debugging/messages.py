@@ -15,6 +15,10 @@ TEXT_CHARACTERS_MAX: Final = 200_000
 _HEAD: Final = struct.Struct("<BQQI4xQ")
 
 
+class Unanswered(BaseException):
+    """Nobody answers the debugger, for the reason in the message. pdb would catch an `Exception`."""
+
+
 def encode(kind: int, attempt: tuple[int, int, int], number: int, text: str) -> bytes:
     """A message. A text that is too long loses its middle, and says so."""
     if (excess := len(text) - TEXT_CHARACTERS_MAX) > 0:

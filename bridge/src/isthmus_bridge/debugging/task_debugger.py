@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, Final, cast
 import _isthmus
 from isthmus_bridge import cancellation
 from isthmus_bridge.debugging import channel, debugger, messages, streams
-from isthmus_bridge.debugging.console import Unanswered
 from isthmus_bridge.debugging.frames import is_of_bridge
+from isthmus_bridge.debugging.messages import Unanswered
 from isthmus_bridge.runtime import guests, task_end
 
 if TYPE_CHECKING:
