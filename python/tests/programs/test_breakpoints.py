@@ -132,9 +132,10 @@ def test_time_limits_pause_and_then_go_on(run):
 def test_every_way_out_leaves_the_cluster_well(run, remote, tmp_path):
     terminal = run(f"""
         import os
+        # Each line is one write, because another thread shows the debugger's last line break.
         for _ in range(2):
-            print("error", type(client.submit(f, 1).exception()).__name__)
-        print("stepped out", client.submit(lambda: breakpoint() or 5).result())
+            print("error " + type(client.submit(f, 1).exception()).__name__)
+        print("stepped out %d" % client.submit(lambda: breakpoint() or 5).result())
         future = client.submit(f, 1)
         while not os.path.exists({str(tmp_path / "cancel")!r}):
             time.sleep(0.01)
