@@ -48,6 +48,15 @@ def test_all_executors_have_finished_when_their_client_has_closed(tmp_path, capl
     assert not caplog.messages
 
 
+def test_a_rank_of_a_gang_finishes_and_nothing_of_ours_is_waited_for(tmp_path, monkeypatch, caplog) -> None:
+    monkeypatch.setenv("ISTHMUS_EXIT_TIMEOUT", "5")
+    begin = unfinished.begin()
+    with Client(slots=1) as client:
+        client.gang(lambda rank: begin(str(tmp_path)), size=1)
+    assert unfinished.written(tmp_path) == unfinished.WHOLE
+    assert not caplog.messages
+
+
 def test_a_drained_worker_waits_for_its_executors(tmp_path) -> None:
     with Client(slots=1) as client:
         client.submit(unfinished.begin(), str(tmp_path)).result(WAIT)

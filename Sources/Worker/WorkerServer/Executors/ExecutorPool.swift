@@ -231,7 +231,7 @@ final class ExecutorPool {
             !process.isEnding
             ? "it closed its worker's socket and did not end"
             : process.isHurried
-                ? "it was killed, because its actor was ended during a call and it did not exit at once"
+                ? "it was killed, because its actor was killed and it did not exit at once"
                 : "it was killed, because it did not exit within ISTHMUS_EXIT_TIMEOUT"
         process.kill(because: why)
     }

@@ -59,7 +59,8 @@ extension ExecutorProcess {
 
     /// Logs what an orderly end has cut off, or what has failed in it. No task is left to report that.
     func reportTroubleAtEnd(to logger: Logger) {
-        guard isEnding else { return }
+        // Whoever has killed an actor does not expect it to finish.
+        guard isEnding, !isHurried || killed == nil else { return }
         let tail = outputTail(bytesMax: Limits.outputTailBytesMax).standardError
         let errors = String(decoding: tail, as: UTF8.self)
         var words = cutOff.map { [$0] } ?? []

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus import ActorEnded, ClusterError, TaskLost, TaskRefused, UnknownActor, wait
+from isthmus import Actor, ActorEnded, ClusterError, TaskLost, TaskRefused, UnknownActor, wait
 
 if TYPE_CHECKING:
-    from isthmus import Actor, Client, Future, TaskView
+    from isthmus import Client, Future, TaskView
 
 #: The errors of a call whose process or worker has gone.
 LOSSES: Final = (TaskLost, ActorEnded)
@@ -41,8 +41,14 @@ def raise_if_refused(error: BaseException, view: Client | TaskView) -> None:
         raise cause from None
 
 
-def dismiss(client: Client, actors: Sequence[Actor], calls: Iterable[Future[Any]]) -> None:
-    """Stop these calls and actors, and wait until the actors' resources are free."""
+def dismiss(
+    client: Client, actors: Sequence[Actor], calls: Iterable[Future[Any]], *, have_finished: bool = False
+) -> None:
+    """Stop these calls and actors, and wait until the actors' resources are free.
+
+    Actors that `have_finished` their work get the usual time for their threads and exit handlers.
+    """
+    end = Actor.close if have_finished else Actor.kill
     # A client that shuts down can no longer kill, but would wait for the calls.
     for call in calls:
         call.cancel(running=True)
@@ -51,6 +57,6 @@ def dismiss(client: Client, actors: Sequence[Actor], calls: Iterable[Future[Any]
         # Only the creator's handle waits, so they all end at the same time.
         for actor in actors:
             with suppress(UnknownActor):
-                client.get_actor(actor.actor_id).kill()
+                end(client.get_actor(actor.actor_id))
         for actor in actors:
-            actor.kill()
+            end(actor)

@@ -166,4 +166,5 @@ class Attempt:
 
     def stop(self) -> None:
         """End all ranks. Their processes are not used again, whatever a library has left in them."""
-        dismiss(self._client, self._actors, self._open)
+        have_finished = len(self._results) == len(self._actors)
+        dismiss(self._client, self._actors, self._open, have_finished=have_finished)

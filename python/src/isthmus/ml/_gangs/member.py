@@ -39,6 +39,10 @@ class GangMember:
         #: Why ranks cannot be reached from another machine, by their numbers.
         self._unreached: dict[int, str] = {}
 
+    def __stop__(self) -> None:
+        """The threads of the store keep this object alive, but the function's globals are to be finalised."""
+        vars(self).pop("_function", None)
+
     def site(self) -> network.Site:
         """Where it is. An answer shows that it has its slot."""
         return network.site()
@@ -104,7 +108,9 @@ class GangMember:
         finally:
             self._requests.put(None)
         # Ranks that still wait for this one in a library would do so for ever.
-        threading.Timer(limits.LINGER_SECONDS, network.hang_up, [self._store_port]).start()
+        timer = threading.Timer(limits.LINGER_SECONDS, network.hang_up, [self._store_port])
+        timer.daemon = True
+        timer.start()
         return result
 
     def request(self, *answer: Any) -> tuple[Verb, bytes] | None:
