@@ -52,7 +52,7 @@ def test_a_rank_of_a_gang_finishes_and_nothing_of_ours_is_waited_for(tmp_path, m
     monkeypatch.setenv("ISTHMUS_EXIT_TIMEOUT", "5")
     begin = unfinished.begin()
     with Client(slots=1) as client:
-        client.gang(lambda rank: begin(str(tmp_path)), size=1)
+        client.gang(lambda _: begin(str(tmp_path)), size=1)
     assert unfinished.written(tmp_path) == unfinished.WHOLE
     assert not caplog.messages
 
