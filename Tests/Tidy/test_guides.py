@@ -17,8 +17,11 @@ GUIDE_BYTES_MAX = 12 << 10
 def constants() -> set[str]:
     """The names of the limits in Swift and Python."""
     swift = "".join(path.read_text() for path in (ROOT / "Sources/Base/TaskModel").glob("*Limits.swift"))
-    files = ("python/src/isthmus/_base/limits.py", "bridge/src/isthmus_bridge/_limits.py")
-    python = "".join((ROOT / file).read_text() for file in files)
+    files = [
+        *(ROOT / "python/src/isthmus").rglob("*limits.py"),
+        ROOT / "bridge/src/isthmus_bridge/_limits.py",
+    ]
+    python = "".join(file.read_text() for file in files)
     return {*re.findall(r"static let (\w+)", swift), *re.findall(r"^([A-Z_]+)\b[: ]", python, re.MULTILINE)}
 
 

@@ -16,8 +16,8 @@ from kit.cluster import DEADLINE_SECONDS as PATIENCE
 from kit.cluster import eventually, temporary_cluster
 from kit.redis_server import RedisServer
 
-from isthmus._base import limits
 from isthmus.celery import NotSupported, _marks, beat, install
+from isthmus.celery import _limits as limits
 
 APP = "celery_bakery:app"
 QUEUES = {"oven": {"affinity": {"oven": "hot"}, "concurrency": 1}}

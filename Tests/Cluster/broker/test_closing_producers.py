@@ -21,9 +21,11 @@ LONG = 600
 PRELUDE = f"""
 import signal, sys, isthmus
 from isthmus._base import limits
+from isthmus._redis_broker import limits as redis_limits
+from isthmus._services import limits as service_limits
 {ctrl_c.PREAMBLE}
 address, broker, name, bound = sys.argv[1:]
-limits.CLOSE_CALLS_SECONDS = limits.REDIS_CLOSE_SECONDS = float(bound)
+limits.CLOSE_CALLS_SECONDS = redis_limits.REDIS_CLOSE_SECONDS = float(bound)
 client, broker = isthmus.Client(address or None, **(dict() if address else dict(slots=1))), broker or None
 def fill():
     queue = client.queue(name, broker=broker, max_messages=2)
@@ -89,7 +91,7 @@ def test_it_waits_for_room_and_says_so_once(start, owner, broker, name, program)
 def test_a_publisher_waits_for_a_slow_subscriber_but_not_for_its_own(start, owner, broker, name):
     with owner.topic(name, broker=broker).subscribe("wait", SECONDS) as values:
         publisher = start("""
-limits.WINDOW_BYTES_MAX = limits.REDIS_UNSENT_BYTES_MAX = 1 << 30
+service_limits.WINDOW_BYTES_MAX = redis_limits.REDIS_UNSENT_BYTES_MAX = 1 << 30
 topic = client.topic(name, broker=broker)
 own = topic.subscribe("wait")
 for number in range(20):

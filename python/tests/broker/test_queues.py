@@ -16,9 +16,8 @@ from kit.cluster import eventually
 from service_support import PATIENCE, counts, drained, fresh
 
 import isthmus
-from isthmus._base import limits
 from isthmus._protocol import wire
-from isthmus._services import codec
+from isthmus._services import codec, limits
 
 
 @pytest.fixture

@@ -18,6 +18,7 @@ from client_support import eventually
 import isthmus
 from isthmus import Client
 from isthmus._base import limits
+from isthmus._services import limits as service_limits
 
 
 def in_loop(test: Callable[..., Awaitable[None]]) -> Callable[..., None]:
@@ -147,7 +148,7 @@ async def test_graphs_and_gangs_end_with_their_coroutine(cluster: Client, gate: 
 async def test_puts_wait_for_a_consumer_in_their_loop(
     cluster: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "WINDOW_CALLS_MAX", 8)
+    monkeypatch.setattr(service_limits, "WINDOW_CALLS_MAX", 8)
     queue = await cluster.queue_async("narrow", max_messages=2)
     puts = [asyncio.create_task(queue.put_async(number)) for number in range(50)]
     many = asyncio.create_task(queue.put_many_async(range(50, 100)))

@@ -21,8 +21,8 @@ import pytest
 from client_support import StandIns, eventually
 
 from isthmus import Client, LimitExceeded
-from isthmus._base.limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_CHUNKS_MAX, LOOKAHEAD_ELEMENTS_MAX
 from isthmus._map.copies import separated
+from isthmus._map.limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_CHUNKS_MAX, LOOKAHEAD_ELEMENTS_MAX
 from isthmus._map.pace import Pace
 
 WAIT = 30.0

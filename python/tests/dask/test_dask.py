@@ -31,8 +31,8 @@ from dask.utils_test import GetFunctionTestMixin, inc
 
 import isthmus
 from isthmus import Client
-from isthmus._base import limits
 from isthmus._engine.waiting import Condition
+from isthmus._graph import limits
 from isthmus._graph.dask_callbacks import Observer
 from isthmus._graph.dask_graph import Graph
 from isthmus._graph.run import Plan

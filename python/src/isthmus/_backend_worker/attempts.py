@@ -15,10 +15,10 @@ from isthmus_bridge.backends.driver import Cancel
 from isthmus_bridge.runtime.metric_reports import REPORT_PART
 
 from .. import _requirements as requirements
-from .._base import limits
 from .._protocol import attempt_records as records
 from .._protocol import wire
 from ..errors import ClusterError
+from . import limits
 from .clients import Clients, UnknownValueError
 from .link import Ended, Event, Interrupted, ReceivedRecord, Welcome, WorkerLink
 

@@ -20,10 +20,10 @@ from isthmus_bridge.backends.base import Call, CallId, Health, Outcome
 from isthmus_bridge.backends.driver import Work
 
 from .. import _requirements as requirements
-from .._base import limits
 from .._engine.waker import Waker
 from .._protocol import wire
 from .._transport.search import Search
+from . import limits
 from .attempts import WorkerSession
 from .drivers import DriverWorker
 from .link import Ended, WorkerLink

@@ -8,9 +8,9 @@ from typing import Any
 from isthmus_bridge.backends.base import Function, Setup
 from isthmus_bridge.calls import Payload
 
-from .._base import limits
 from .._protocol import wire
 from .._protocol.attempt_records import Definition, Initializer, Reference, Task
+from . import limits
 
 
 class UnknownValueError(Exception):

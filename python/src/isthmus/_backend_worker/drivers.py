@@ -11,7 +11,7 @@ from typing import Final
 from isthmus_bridge.backends.base import Backend
 from isthmus_bridge.drivers.supervisor import Supervisor
 
-from .._base import limits
+from . import limits
 
 _logger: Final = logging.getLogger("isthmus.backend")
 

@@ -10,14 +10,13 @@ from contextvars import ContextVar
 from datetime import timedelta
 from typing import Any, Generic, Literal, TypeAlias, TypeVar, cast, get_args, overload
 
-from .._base import limits
 from .._base.threaded import awaitable
 from .._owner import Owner
 from .._services.codec import Codec, check_codec
 from .._services.handle import check_integer, microseconds
 from .._services.locks import Lock
 from ..errors import ServiceError
-from . import units
+from . import limits, units
 from .link import Link
 from .memory import MISSING
 from .units import Item, Reply

@@ -13,7 +13,6 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from .._base import limits
 from .._owner import Owner
 from .._protocol import service_records as records
 from .._protocol.wire import RAW
@@ -21,8 +20,8 @@ from .._services.call import Call
 from .._services.handle import Handle, check_name, packed
 from .._services.steps import ask
 from ..errors import CacheUnavailable, MessageTooLarge, ServiceError
+from . import limits, units
 from . import line as lines
-from . import units
 from .memory import Memory, memory_of
 from .units import Bytes, Item, Reply
 from .waiting import Steps

@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeAlias
 
-from .._base import limits
+from . import limits
 from .units import Reply
 from .values import near_form
 

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
-from .._base import limits
 from .._protocol.wire import WireError
+from . import limits
 
 Bytes: TypeAlias = bytes | bytearray | memoryview
 #: An encoded value: its bytes, or the parts of a large one.

@@ -17,11 +17,11 @@ from isthmus_bridge.pickles import pickling
 from isthmus_bridge.values.both_forms import with_neutral_form
 from isthmus_bridge.values.exactness import is_exact
 
-from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._protocol.wire import NEUTRAL, PICKLE
 from .._services.codec import Codec, decode
 from ..errors import MessageTooLarge, NotSerializable, pickling_error
+from . import limits
 from .units import Bytes, Encoded
 
 #: A pickle with out-of-band buffers: their number, the size of each part, and the parts, each aligned.

@@ -12,8 +12,8 @@ import weakref
 from collections.abc import Generator
 from typing import Any, Final, TypeAlias, TypeVar
 
-from .._base import limits
 from .._services.call import wait_async
+from . import limits
 from .line import Line
 
 T = TypeVar("T")

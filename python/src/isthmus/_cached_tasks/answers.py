@@ -19,13 +19,13 @@ from isthmus_bridge.cached.in_cluster import TOKEN
 from isthmus_bridge.results import CACHED
 from isthmus_bridge.runtime.imports import stamp
 
-from .._base import limits
 from .._code import stale
 from .._future_owner import Owner
 from .._ledger import PICKLED
 from .._outcomes import Outcome
 from ..errors import ClusterError
 from ..future import Future
+from . import limits
 
 T = TypeVar("T")
 

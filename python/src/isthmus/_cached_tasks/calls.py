@@ -19,7 +19,7 @@ from isthmus_bridge.cached_calls import CachedFunction, Plan, cached
 from isthmus_bridge.files.names import is_url
 
 from .. import _current
-from .._base import limits
+from .._base import limits as client_limits
 from .._base.interrupts import raise_if_from_handler
 from .._command import Command
 from .._link.option_sets import DEFAULTS, OptionSet
@@ -33,6 +33,7 @@ from .._protocol import wire
 from .._submitter import Submitter
 from ..future import Future, keep
 from ..options import SwiftFunction, TaskOptions
+from . import limits
 from .answers import Answered, Answers, Lease
 from .groups import group_of
 
@@ -115,7 +116,7 @@ class CachedCalls:
         if pickled is not None and (known.lease is None or known.lease.holds()):
             return Answered(self._engine, pickled, known.make_task)
         future = self._submitter.submit(known.wrapped, args, kwargs, known.options)
-        if len(call[1]) < limits.INLINE_BYTES_MAX:
+        if len(call[1]) < client_limits.INLINE_BYTES_MAX:
             note = partial(answers.note, results, call, known.lease, time.monotonic())
             keep(future, OnHit(note))
         return future
@@ -223,7 +224,7 @@ class CachedCalls:
                 name for name, _ in plan.uses or () if name != "__main__" and libraries.version(name) is None
             }
             known.lease = Lease(modules) if modules else None
-        while len(self._known) >= limits.VALUES_KEPT_MAX:
+        while len(self._known) >= client_limits.VALUES_KEPT_MAX:
             self._drop(next(iter(self._known.copy())))
         self._known[key] = known
         return known

@@ -18,11 +18,12 @@ from isthmus_bridge.graphs import Call
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.pickles.pickling import MAIN
 
-from .._base import limits
+from .._base import limits as client_limits
 from .._base.interrupts import raise_if_from_handler
 from .._pickling.packing import Dependency, PickledByName, PickleOwner, pack
 from .._requests.put import loaded_with_call
 from .._task import Node
+from . import limits
 
 #: Values of these types are small, or stand for other values.
 _IGNORED: Final = frozenset({type(None), bool, int, float, complex, slice, range, type, Node})
@@ -63,7 +64,7 @@ class Constants:
     def _note(self, values: Iterable[Any], key: Any, latest: dict[int, tuple[Any, Any]], depth: int) -> None:
         for value in values:
             kind = type(value)
-            if kind in _IGNORED or (kind in _TEXTS and len(value) < limits.INLINE_BYTES_MAX):
+            if kind in _IGNORED or (kind in _TEXTS and len(value) < client_limits.INLINE_BYTES_MAX):
                 continue
             if kind is types.FunctionType and not (value.__closure__ or value.__defaults__):
                 # The cache of functions sends its globals once. A closure would go with each call.
@@ -139,7 +140,7 @@ class Constants:
             # The call that contains it reports this, with its place.
             raise_if_from_handler(error)
             packed = None
-        if packed is None or packed.dependencies or packed.size < limits.INLINE_BYTES_MAX:
+        if packed is None or packed.dependencies or packed.size < client_limits.INLINE_BYTES_MAX:
             self._small.add(id(value))
         elif not any(mark in packed.data for mark in _BY_VALUE):
             self._sent[id(value)] = self._put(value)

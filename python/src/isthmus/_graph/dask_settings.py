@@ -19,8 +19,8 @@ from typing import Any, Final
 from isthmus_bridge.adapters import DASK
 from isthmus_bridge.graphs import by_name
 
-from .._base import limits
 from .._ties.rule import warn
+from . import limits
 
 #: These choose a scheduler or configure its processes, so they are not meant for tasks. The last one says
 #: where the sockets of one Dask cluster are, and would hide those of another.

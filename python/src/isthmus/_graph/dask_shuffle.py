@@ -20,8 +20,8 @@ from typing import Any, Final
 from isthmus_bridge import shuffle
 from isthmus_bridge.adapters import DASK
 
-from .._base import limits
 from .._task import TaskFunction
+from . import limits
 
 #: The names of store nodes, for data frames and for bags.
 _FRAME_STORE: Final = "zpartd-"

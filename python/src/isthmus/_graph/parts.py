@@ -17,13 +17,13 @@ from typing import Any, Final, Literal
 from isthmus_bridge.adapters import DASK
 from isthmus_bridge.graphs import KeptPart, identity, value_of
 
-from .._base import limits
 from .._engine.engine import Engine
 from .._link.option_sets import DEFAULTS
 from .._pickling.packing import is_packing_for
 from .._submitter import Submitter
 from ..errors import ClusterError
 from ..future import Future
+from . import limits
 
 
 class _Thread(threading.local):

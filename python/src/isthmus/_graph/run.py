@@ -19,7 +19,6 @@ from typing import Any, Final
 from isthmus_bridge import oldest
 from isthmus_bridge.graphs import SETTINGS, Call, container, evaluate, identity, taken, value_of
 
-from .._base import limits
 from .._base.function_names import node_name
 from .._engine.waiting import Condition
 from .._ledger import is_unfetched
@@ -30,6 +29,7 @@ from .._task import Node, TaskFunction
 from .._ties.functions import find, resolved
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions
+from . import limits
 from .constants import Constants
 from .dask_annotations import Annotations
 from .dask_callbacks import Observer, are_active, observed

@@ -17,8 +17,8 @@ from isthmus_bridge.chunks import ATOMS
 from isthmus_bridge.pickles import apart
 from isthmus_bridge.pickles.later import Later
 
-from .._base import limits
 from .._pickling.packing import Dependency
+from . import limits
 from .pace import Columns
 
 #: A prime, so that it is out of step with inputs that repeat.

@@ -21,7 +21,6 @@ from typing import Any, Final
 
 from isthmus_bridge.values.columns import unpacked
 
-from .._base import limits
 from .._base.interrupts import is_interactive
 from .._base.locks import reentrant_lock
 from .._engine.subtasks import current_attempt
@@ -31,6 +30,7 @@ from .._ties.functions import find, resolved
 from ..errors import ExecutorCrashed, LimitExceeded
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions
+from . import limits
 from .element_errors import element_error
 from .pace import Chunk, Pace
 from .room import Room

@@ -7,9 +7,9 @@ from typing import Any, Final
 
 from isthmus_bridge.runtime.machine import cores
 
-from .._base import limits
 from .._ledger import is_unfetched, size_of
 from ..future import Future
+from . import limits
 
 Columns = Sequence[Sequence[Any]]
 

@@ -15,7 +15,7 @@ from typing import Any
 from isthmus_bridge.chunks import run_chunk
 from isthmus_bridge.runtime.client_features import hooks
 
-from .._base import limits
+from .._base import limits as client_limits
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
 from .._link.option_sets import with_name
@@ -28,6 +28,7 @@ from .._ties.values import has_handle, submit_tied
 from ..errors import LimitExceeded, NotSerializable
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions
+from . import limits
 from .copies import ChunkTooLarge, separated
 from .pace import Chunk, Columns, Pace
 
@@ -118,7 +119,7 @@ class Sender:
             raise_if_from_handler(error)
             return submitter.failed(wrapped(error, f"{error} [among the elements of map]"), late=True)
         is_large = len(data) > limits.CHUNK_PICKLE_BYTES_MAX
-        is_large = is_large or any(len(view) > limits.VALUE_BYTES_UNASKED_MAX for view in views)
+        is_large = is_large or any(len(view) > client_limits.VALUE_BYTES_UNASKED_MAX for view in views)
         pace.is_single = is_large or bool(futures) or (self._has_handle and copies is not args)
         if pace.is_single and may_split:
             return None

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
-from .._base import limits
+from . import limits
 
 
 class Source:

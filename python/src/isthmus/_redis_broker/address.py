@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from .._base import limits
+from . import limits
 
 _FORM: Final = "redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE][?lease=SECONDS&reconnect_timeout=SECONDS]"
 

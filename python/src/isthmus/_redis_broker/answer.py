@@ -11,10 +11,11 @@ from collections.abc import Generator
 from concurrent import futures
 from typing import Any, Final, TypeVar
 
-from .._base import limits
+from .._base import limits as client_limits
 from .._base.durations import Duration, in_seconds
 from .._engine.blocking import BlockedTask
 from .._services.confirmation import Confirmation
+from . import limits
 
 T = TypeVar("T")
 
@@ -73,7 +74,7 @@ class Answer(Confirmation[T]):
 
     def _lend(self, timeout: float | None) -> float | None:
         """In a task, wait here. Returns what is left of the timeout."""
-        blocked, moment = self._blocked, limits.CONFIRM_SECONDS
+        blocked, moment = self._blocked, client_limits.CONFIRM_SECONDS
         if blocked is None or self.done() or (timeout is not None and timeout <= moment):
             return timeout
         end = math.inf if timeout is None else time.monotonic() + timeout
@@ -96,7 +97,7 @@ class Answer(Confirmation[T]):
             return await wrapped
         with contextlib.ExitStack() as stack:
             stack.callback(wrapped.cancel)
-            if not (await asyncio.wait([wrapped], timeout=limits.CONFIRM_SECONDS))[0]:
+            if not (await asyncio.wait([wrapped], timeout=client_limits.CONFIRM_SECONDS))[0]:
                 blocked.enter()
                 stack.callback(blocked.leave)
             return await wrapped

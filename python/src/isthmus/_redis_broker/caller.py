@@ -8,8 +8,8 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from .._base import limits
 from ..errors import ServiceError
+from . import limits
 from .address import Address
 from .connection import Connection, Declined, Outage, script
 

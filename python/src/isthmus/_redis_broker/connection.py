@@ -12,8 +12,8 @@ from typing import Any, Final, NamedTuple
 
 from isthmus_bridge import cures, oldest
 
-from .._base import limits
 from ..errors import ServiceError
+from . import limits
 from .address import Address
 from .codes import PASSING, code_of
 

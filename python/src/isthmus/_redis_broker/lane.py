@@ -19,12 +19,13 @@ from typing import Any, Final
 
 from isthmus_bridge.runtime import task_end
 
-from .._base import limits
+from .._base import limits as client_limits
 from .._base.locks import plain_lock
 from .._engine.engine import Engine
 from .._engine.subtasks import Attempt, current_attempt, owning_attempt
 from .._services.calls import warn_of_waiting
 from ..errors import ClusterError, ForkedClientError, ServiceError
+from . import limits
 from .address import Address
 from .answer import Answer
 from .caller import Caller, key_of, stream_of
@@ -97,7 +98,7 @@ class Lane:
         if how == "stopped":
             return
         for future in filter(None, (ending.future, scope.last_put)):
-            future.wait(None if how == "returned" else limits.CLOSE_CALLS_SECONDS)
+            future.wait(None if how == "returned" else client_limits.CLOSE_CALLS_SECONDS)
         for future in scope.failed_puts:
             if how == "returned" and future.is_unseen:
                 future.result()
@@ -323,7 +324,7 @@ class Lane:
         if not (engine.waits_for_room and self._sender.puts):
             return waited > min(limits.REDIS_CLOSE_SECONDS, engine.patience)
         if self._warn_at is None:
-            self._warn_at = now + limits.CLOSE_CALLS_SECONDS
+            self._warn_at = now + client_limits.CLOSE_CALLS_SECONDS
         elif now >= self._warn_at:
             self._warn_at = float("inf")
             count = sum(put.count for put in self._sender.puts)

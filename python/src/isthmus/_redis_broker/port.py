@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from typing import Any
 
 from .. import _current
-from .._base import limits
 from .._owner import Owner, engine_of
 from .._services.handle import check_many
+from . import limits
 from .address import parse
 from .answer import Answer
 from .lane import Lane, lane_for

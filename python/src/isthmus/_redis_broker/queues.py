@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable
 from datetime import timedelta
 from typing import Any, Final, NoReturn, TypeVar
 
-from .._base import limits
 from .._owner import Owner
+from .._services import limits as service_limits
 from .._services.confirmation import Confirmation
 from .._services.consumer import Consumer
 from .._services.handle import check_integer, microseconds
@@ -17,6 +17,7 @@ from .._services.message import Message
 from .._services.prefetch import fitting, growth
 from .._services.queues import Queue, QueueStatus
 from ..errors import ServiceError
+from . import limits
 from .lane import Lane
 from .port import Port
 from .reading import NOTHING, Reader
@@ -61,7 +62,9 @@ class _Settler:
         # The running call of an actor waits for it, also if an earlier one has taken the message.
         self.lane.scope()
         future = self.lane.answer()
-        self.lane.submit(Settle(self.hold, how, delay_ms, reason[: limits.REASON_CHARACTERS_MAX], future))
+        self.lane.submit(
+            Settle(self.hold, how, delay_ms, reason[: service_limits.REASON_CHARACTERS_MAX], future)
+        )
         return future
 
 
@@ -92,7 +95,7 @@ class _Messages(Reader):
         if cause is None or port.name.endswith(_DEAD):
             return _message(port, row, value, _Settler(port, self.lane, hold))
         self.lane.submit(
-            Settle(hold, "dead", 0, f"it cannot be decoded: {cause}"[: limits.REASON_CHARACTERS_MAX])
+            Settle(hold, "dead", 0, f"it cannot be decoded: {cause}"[: service_limits.REASON_CHARACTERS_MAX])
         )
         return NOTHING
 
@@ -186,7 +189,7 @@ class RedisQueue(Queue[T]):
     def consume(self, prefetch: int | None = None, timeout: float | timedelta | None = None) -> Consumer[T]:
         """See `Queue`."""
         if prefetch is not None:
-            check_integer("prefetch", prefetch, 1, limits.PREFETCH_ASKED_MAX)
+            check_integer("prefetch", prefetch, 1, service_limits.PREFETCH_ASKED_MAX)
         return RedisConsumer(_Messages(self._port, prefetch, timeout))
 
     def ack(self, messages: Iterable[Message[T]]) -> Confirmation[None]:

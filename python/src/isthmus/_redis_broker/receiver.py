@@ -9,8 +9,9 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from .._base import limits
+from .._services import limits as service_limits
 from ..errors import NotHeld, ServiceError
+from . import limits
 from .caller import Caller
 from .requests import Hold, Scope, Settle, Take, rows_of
 
@@ -103,7 +104,7 @@ class Receiver:
 
     def withdraw_stuck(self) -> None:
         """Give back the messages that wait behind a consumer that has become slow."""
-        old = time.monotonic() - limits.STREAM_LOOK_SECONDS
+        old = time.monotonic() - service_limits.STREAM_LOOK_SECONDS
         for since, take in self._prefetched:
             if since + 2 * take.lead < old:
                 self.withdraw(take)

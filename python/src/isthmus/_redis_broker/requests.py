@@ -6,7 +6,8 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from .._base import limits
+from .._services import limits as service_limits
+from . import limits
 from .answer import Answer
 
 
@@ -95,7 +96,7 @@ class Take:
     @property
     def lead(self) -> float:
         """The seconds of work that are worth a take on this link."""
-        return min(self.round_trip * limits.PREFETCH_REDIS_ROUND_TRIPS, limits.PREFETCH_SECONDS_MAX)
+        return min(self.round_trip * limits.PREFETCH_REDIS_ROUND_TRIPS, service_limits.PREFETCH_SECONDS_MAX)
 
 
 class Withdrawal(NamedTuple):

@@ -7,8 +7,8 @@ import time
 from collections import deque
 from typing import Any
 
-from .._base import limits
 from ..errors import MessageTooLarge, QueueFull, ServiceError
+from . import limits
 from .caller import Caller
 from .requests import Put
 

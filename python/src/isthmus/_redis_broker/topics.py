@@ -8,10 +8,10 @@ from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
-from .._base import limits
 from .._owner import Owner
 from .._services.confirmation import Confirmation
 from .._services.topics import Subscription, Topic
+from . import limits
 from .port import Port
 from .reading import NOTHING, Reader
 from .requests import Call, Hold, Row, Subscribe, Take

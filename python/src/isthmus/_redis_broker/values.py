@@ -8,10 +8,10 @@ from __future__ import annotations
 import json
 from typing import Any, Final
 
-from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._protocol.wire import NEUTRAL, PICKLE
 from .._services import codec as shared
+from .._services import limits
 from ..errors import MessageTooLarge, NotSerializable
 
 _CODECS: Final = (None, "neutral", "json", "pickle")

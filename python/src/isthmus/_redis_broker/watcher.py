@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable
 from queue import SimpleQueue
 
-from .._base import limits
 from ..errors import ServiceError
+from . import limits
 from .address import Address
 from .connection import Connection
 

@@ -13,13 +13,14 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from isthmus_bridge import neutral
 
-from .._base import limits
+from .._base import limits as client_limits
 from .._base.durations import Duration, in_seconds
 from .._engine.engine import Engine
 from .._engine.subtasks import Attempt
 from .._future_owner import Awaited, run_callbacks
 from .._ledger import EXCEPTION, NOTHING, RAW, VALUE, Entry, outcome_lock
 from ..future import Arrival
+from . import limits
 from .confirmation import Confirmation
 
 T = TypeVar("T")
@@ -376,7 +377,7 @@ class Items(Reply):
 
 def wait_for_confirmation(engine: Engine, awaited: Awaited, timeout: float | None) -> bool:
     """Like `Engine.wait_for`. A task lends its slot only if this takes longer than a write to a disk."""
-    moment = limits.CONFIRM_SECONDS
+    moment = client_limits.CONFIRM_SECONDS
     if engine.blocked is None or (timeout is not None and timeout <= moment):
         return engine.lead.wait_for(awaited, timeout)
     rest = None if timeout is None else timeout - moment

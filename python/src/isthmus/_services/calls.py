@@ -19,7 +19,7 @@ from typing import Any, Final
 from isthmus_bridge import neutral
 from isthmus_bridge.runtime import task_end
 
-from .._base import limits
+from .._base import limits as client_limits
 from .._engine.engine import Engine
 from .._engine.subtasks import current_attempt, owning_attempt
 from .._engine.waiting import Condition
@@ -27,6 +27,7 @@ from .._ledger import outcome_lock
 from .._protocol import service_records as records
 from .._protocol import wire
 from ..errors import ClusterError, MessageTooLarge, NotHeld, QueueFull, ServiceError
+from . import limits
 from .call import Call, Scope, Stream, Window, wait_for_confirmation
 
 _logger: Final = logging.getLogger("isthmus")
@@ -117,7 +118,7 @@ class Calls:
                     if window is not None:
                         window.calls += 1
                         window.size += length
-            if outbox.size >= limits.FRAME_BYTES:
+            if outbox.size >= client_limits.FRAME_BYTES:
                 outbox.close_frame()
 
     def send(self, call: Call[Any]) -> None:
@@ -263,7 +264,7 @@ class Calls:
             self.catch_up()
             self.push()
             if how != "stopped":
-                timeout = None if how == "returned" else limits.CLOSE_CALLS_SECONDS
+                timeout = None if how == "returned" else client_limits.CLOSE_CALLS_SECONDS
                 settled = Condition(partial(self._is_settled, scope))
                 if any(call.scope is scope and call.window for call in self._open.copy().values()):
                     wait_for_confirmation(self.engine, settled, timeout)
@@ -355,7 +356,7 @@ class Calls:
     def look(self) -> float:
         """See `OpenCalls`."""
         if self._awaited is not None:
-            return limits.CLOSE_LOOK_SECONDS
+            return client_limits.CLOSE_LOOK_SECONDS
         if not self._streams:
             return math.inf
         now = _monotonic()
@@ -379,7 +380,7 @@ class Calls:
         changes = [call for call in self._open.copy().values() if call.what]
         count, now = len(self.unwanted) + len(changes), _monotonic()
         if self._awaited is None:
-            self._warn_at = now + limits.CLOSE_CALLS_SECONDS
+            self._warn_at = now + client_limits.CLOSE_CALLS_SECONDS
         if self._awaited is None or count < self._awaited[0]:
             self._awaited = count, now
         # What the client of tasks still has is from attempts that have failed.

@@ -10,10 +10,10 @@ from isthmus_bridge.pickles.pickling import dump_by_value
 from isthmus_bridge.values.both_forms import with_neutral_form
 from isthmus_bridge.values.exactness import is_exact
 
-from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._protocol.wire import NEUTRAL, PICKLE
 from ..errors import MessageTooLarge, NotSerializable, pickling_error
+from . import limits
 
 #: The argument `codec` of a queue or a topic. None chooses for each value.
 Codec: TypeAlias = Literal["neutral", "pickle"] | None

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from .._base import limits
+from . import limits
 from .call import Items
 from .deliveries import Deliveries, Holder
 from .message import Message

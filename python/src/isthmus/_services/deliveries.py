@@ -11,12 +11,12 @@ from typing import Any, Final, TypeAlias
 
 from isthmus_bridge.runtime.client_features import hooks
 
-from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._owner import Owner
 from .._protocol import service_records as records
 from .._protocol.wire import WireError
 from ..errors import NotHeld
+from . import limits
 from .call import Call, Group, Scope, Stream
 from .calls import Calls
 from .codec import decode

@@ -9,11 +9,11 @@ from typing import Any, ClassVar, Final, TypeVar
 from isthmus_bridge import neutral
 
 from .. import _current
-from .._base import limits
 from .._base.durations import checked_seconds
 from .._engine.engine import Engine
 from .._owner import Owner, engine_of
 from .._protocol import service_records as records
+from . import limits
 from .call import Call
 from .calls import Calls
 from .steps import Steps, ask, run, run_async

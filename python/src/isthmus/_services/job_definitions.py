@@ -11,7 +11,6 @@ from functools import partial
 from hashlib import blake2b
 from typing import Any, Final
 
-from .._base import limits
 from .._code import shipment
 from .._command import Command
 from .._engine.engine import Engine
@@ -21,7 +20,7 @@ from .._protocol import wire
 from .._task import TaskFunction
 from ..errors import LimitExceeded
 from ..options import SwiftFunction, TaskOptions
-from . import jobs
+from . import jobs, limits
 from .calls import Calls
 from .handle import calls_of, packed
 from .job_calls import SERVICE, JobChanges, change, request

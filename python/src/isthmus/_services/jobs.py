@@ -13,7 +13,6 @@ from typing import Any, Final
 from isthmus_bridge import by_value, neutral
 
 from .. import _command
-from .._base import limits
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
 from .._code import shipment
@@ -28,7 +27,7 @@ from .._ties.functions import resolved
 from .._ties.values import Tie
 from ..errors import LimitExceeded
 from ..options import CONCURRENCY_MAX, SwiftFunction, TaskOptions
-from . import executors
+from . import executors, limits
 
 _warned_of_initializer: Final[weakref.WeakSet[Engine]] = weakref.WeakSet()
 

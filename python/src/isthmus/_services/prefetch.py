@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 import time
 
-from .._base import limits
 from .._protocol import service_records as records
+from . import limits
 from .call import Call
 from .calls import Calls
 from .deliveries import SERVICE

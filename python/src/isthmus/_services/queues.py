@@ -7,12 +7,11 @@ from dataclasses import dataclass, fields
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 
-from .._base import limits
 from .._base.threaded import awaitable
 from .._owner import Owner
 from .._protocol import service_records as records
 from ..errors import NotHeld
-from . import deliveries, jobs
+from . import deliveries, jobs, limits
 from .call import Call, Group
 from .calls import Calls
 from .codec import Codec

@@ -9,14 +9,15 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from isthmus_bridge.runtime.client_features import hooks
 
-from .._base import limits
 from .._base.threaded import ThreadedCall, Threads, named_after
 from .._engine.waiting import Condition
+from .._map import limits as map_limits
 from .._owner import Owner
 from .._pickling.packing import with_context
 from .._protocol import service_records as records
 from .._protocol.wire import FORM_INLINE
 from ..errors import MessageTooLarge
+from . import limits
 from .call import Call, Group, Reply, Window, wait_for_confirmation
 from .calls import Calls
 from .codec import Codec, check_codec, encode
@@ -90,7 +91,7 @@ class Sender(Handle):
     def _chunks(self, values: Iterable[Any]) -> Iterator[list[bytes]]:
         """The payloads of the values. If one fails, those before it are still sent."""
         chosen, most = self._codec, self._messages_max
-        room = min(self._bytes_max, limits.CHUNK_BYTES_MAX)
+        room = min(self._bytes_max, map_limits.CHUNK_BYTES_MAX)
         chunk: list[bytes] = []
         used = 0
         try:

@@ -7,12 +7,12 @@ from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any, Final, Generic, Literal, TypeVar
 
-from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._base.threaded import awaitable
 from .._owner import Owner
 from .._protocol import service_records as records
 from ..errors import NotHeld
+from . import limits
 from .call import Items, Stream
 from .calls import Calls
 from .codec import Codec, decode

@@ -14,7 +14,7 @@ from typing import Any, Final
 from celery.utils.time import rate
 
 from .. import Client, NodeInfo
-from .._base import limits
+from . import _limits as limits
 from . import _marks
 
 #: The values of a switch. For each change, 0 means that there is none.

@@ -16,8 +16,8 @@ from celery.utils.functional import maybe_list
 from kombu.matcher import match
 
 from .. import Client
-from .._base import limits
 from . import _changes, _checks, _events, _inspection, _marks
+from . import _limits as limits
 from ._inspection import Machine
 from ._link import Link, link_of
 from ._settings import NotSupported

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from isthmus_bridge.runtime import shown
 
 from .. import ClusterError, current
-from .._base import limits
+from . import _limits as limits
 from ._letters import PRIORITY_MAX, Letter
 from ._settings import Settings, queue_name
 

@@ -14,8 +14,9 @@ from celery.utils.time import utcoffset
 from kombu import exceptions
 
 from .. import Client, __version__
-from .._base import limits
+from .._services import limits as service_limits
 from . import _inspection
+from . import _limits as limits
 from ._link import Link
 
 
@@ -25,7 +26,7 @@ class Feed:
     def __init__(self, link: Link, client: Client) -> None:
         self._link, self._client = link, client
         self._subscription = client.topic(link.app.conf.event_exchange).subscribe()
-        self._ready: queue.Queue[dict[str, Any] | Exception] = queue.Queue(limits.PREFETCH_MAX)
+        self._ready: queue.Queue[dict[str, Any] | Exception] = queue.Queue(service_limits.PREFETCH_MAX)
         self._closed = threading.Event()
         for source in (self._published, self._heartbeats):
             threading.Thread(target=self._pass_on, args=(source,), name="isthmus-events", daemon=True).start()

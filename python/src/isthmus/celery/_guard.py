@@ -22,7 +22,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from .. import Client, ClusterError
-from .._base import limits
+from . import _limits as limits
 from . import _marks
 
 

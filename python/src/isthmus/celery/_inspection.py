@@ -19,9 +19,9 @@ from celery.utils.functional import maybe_list
 from kombu.utils import json
 
 from .. import Client, NodeInfo, wait
-from .._base import limits
 from .._services.nodes import session_label
 from . import _changes, _listings
+from . import _limits as limits
 from ._guard import answers_topic, questions_topic
 from ._link import Link
 

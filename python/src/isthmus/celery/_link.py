@@ -17,9 +17,9 @@ from typing import Any, Final, NamedTuple, TypeVar
 from kombu.exceptions import OperationalError
 
 from .. import Client, ClusterError, Job, Queue, Rate, SessionLost, _current
-from .._base import limits
 from .._services.nodes import session_label
 from . import _changes, _checks
+from . import _limits as limits
 from ._letters import Letter
 from ._settings import Settings, placement, queue_name
 

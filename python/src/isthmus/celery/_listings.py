@@ -9,11 +9,11 @@ import kombu
 from kombu.utils import json
 
 from .. import Client
-from .._base import limits
 from .._protocol.service_records import call_body
 from .._services.call import Call
 from .._services.handle import calls_of
 from .._services.steps import ask, run
+from . import _limits as limits
 from . import _marks
 from ._letters import Letter
 from ._link import Link

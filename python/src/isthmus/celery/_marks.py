@@ -8,7 +8,8 @@ from hashlib import blake2b
 from typing import Any, Final
 
 from .. import Client
-from .._base import limits
+from .._services import limits as service_limits
+from . import _limits as limits
 
 #: The time until which anything is revoked. While nothing is, tasks need not ask for their own marks.
 _UNTIL: Final = "celery/revoked"
@@ -29,7 +30,7 @@ def of_id(task_id: object) -> str:
 
 def listed(task_id: object) -> str:
     """A further mark of a revoked task. Unlike `of_id`, it shows the id, or as much as fits."""
-    return f"{LISTED}{task_id}".encode()[: limits.SERVICE_NAME_BYTES_MAX].decode(errors="ignore")
+    return f"{LISTED}{task_id}".encode()[: service_limits.SERVICE_NAME_BYTES_MAX].decode(errors="ignore")
 
 
 def of_stamps(stamps: Mapping[str, Any]) -> list[str]:

@@ -33,8 +33,8 @@ from kombu.utils import json
 from isthmus_bridge.state import keep_for_session
 
 from .. import Rate
-from .._base import limits
 from . import _changes, _checks, _marks
+from . import _limits as limits
 from ._guard import Guard, Watched
 from ._letters import Letter
 from ._link import Link
