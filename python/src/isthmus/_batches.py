@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from ._base import limits
 from ._link.option_sets import DEFAULTS
-from ._protocol import wire
+from ._protocol import client_records, wire
 from ._protocol.wire_fields import check_text
 from ._requests import questions
 from .errors import ClusterError, UnknownBatch
@@ -90,7 +90,7 @@ def attach(submitter: Submitter, name: str) -> list[Future[Any]]:
     for session in sessions:
         for first, count in session["tasks"]:
             for sequence in range(first, first + count):
-                payload = wire.Payload(wire.RAW, wire.task_id(session["session"], sequence), ())
+                payload = wire.Payload(wire.RAW, client_records.task_id(session["session"], sequence), ())
                 futures.append(
                     submitter.add(0, DEFAULTS, wire.KIND_PYTHON, payload, [], flags=wire.IS_ATTACHED)
                 )
@@ -127,7 +127,9 @@ def _known(submitter: Submitter, answer: dict[str, Any]) -> str:
 
 
 def _ask(submitter: Submitter, verb: int, name: str) -> dict[str, Any]:
-    answer: dict[str, Any] = questions.ask(submitter, partial(wire.batches, verb=verb, name=name), None)
+    answer: dict[str, Any] = questions.ask(
+        submitter, partial(client_records.batches, verb=verb, name=name), None
+    )
     if answer.get("error"):
         raise ClusterError(answer["error"])
     return answer

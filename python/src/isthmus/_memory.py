@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING
 
-from ._protocol import wire
+from ._protocol import client_records
 from ._requests import questions
 from .errors import ClusterError
 
@@ -67,7 +67,7 @@ def _size(count: int) -> str:
 
 def ask(submitter: Submitter, timeout: float | None = None) -> list[StoreMemory]:
     """See `Client.memory`. Raises `ClusterError` if there is no answer within `timeout` seconds."""
-    report = questions.ask(submitter, wire.memory, timeout)
+    report = questions.ask(submitter, client_records.memory, timeout)
     try:
         # Keys that a later scheduler has added are ignored.
         names = [field.name for field in fields(StoreMemory)]

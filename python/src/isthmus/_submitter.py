@@ -38,7 +38,7 @@ from ._pickling.packing import (
     too_large,
     with_context,
 )
-from ._protocol import transfer_records, wire
+from ._protocol import client_records, transfer_records, wire
 from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
 from ._task import TaskFunction
 from ._ties.values import submit_tied
@@ -328,7 +328,7 @@ class Submitter:
                         set_label(future, number, options.given)
                     if options.callee and self._actors:
                         self._actors.note(options.callee)
-                    record = wire.submit(
+                    record = client_records.submit(
                         sequence, number, chosen, kind, payload, dependencies, parent,
                         len(attachments), flags,
                     )  # fmt: skip

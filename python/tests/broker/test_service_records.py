@@ -7,8 +7,8 @@ import json
 import pytest
 from client_support import ROOT
 
+from isthmus._protocol import client_records, wire
 from isthmus._protocol import service_records as records
-from isthmus._protocol import wire
 
 CODECS = {"pickle": wire.PICKLE, "neutral": wire.NEUTRAL, "raw": wire.RAW}
 
@@ -30,7 +30,7 @@ def test_a_call_is_written(data, value):
     body += b"".join(records.payload(*one) for one in payloads(value))
     numbers = (value[name] for name in ("request", "answered", "received", "limit"))
     assert records.call(*numbers, records.NAMES_ATTEMPT if attempt else 0, body) == data
-    assert records.first_request(wire.want(1) + data) == value["request"]
+    assert records.first_request(client_records.want(1) + data) == value["request"]
 
 
 @pytest.mark.parametrize(("data", "value"), cases("demand"))

@@ -10,7 +10,7 @@ import pytest
 
 import isthmus
 from isthmus import Client
-from isthmus._protocol import wire
+from isthmus._protocol import client_records, wire
 from isthmus.options import TaskOptions
 
 
@@ -54,7 +54,7 @@ def test_options_as_fields(options: dict[str, Any], fields: dict[str, Any]) -> N
 
 def test_only_the_quiet_option_may_be_ignored() -> None:
     fields = TaskOptions(deadline=1, spread=True, quiet=True).fields()
-    record = wire.define_options(1, fields)
+    record = client_records.define_options(1, fields)
     flags = {}
     offset = wire.RECORD_HEADER_BYTES + 8
     for name in fields:

@@ -13,8 +13,8 @@ import pytest
 
 from isthmus._outcomes import value_of
 from isthmus._protocol import attempt_records as records
+from isthmus._protocol import client_records, wire
 from isthmus._protocol import transfer_records as transfers
-from isthmus._protocol import wire
 from isthmus._protocol.small_submit import linked_submit, pack_submit
 from isthmus._transport.pieces import split
 
@@ -105,7 +105,9 @@ def test_functions_are_defined(case: Case) -> None:
     digest = bytes.fromhex(value["digest"])
     definition = payload(value["definition"])
     attachments = case.get("attachments", 0)
-    made = wire.define_function(value["function"], KINDS[value["kind"]], digest, definition, attachments)
+    made = client_records.define_function(
+        value["function"], KINDS[value["kind"]], digest, definition, attachments
+    )
     assert made == raw(case)
 
 
@@ -115,7 +117,7 @@ def test_tasks_are_submitted(case: Case) -> None:
     by_reference = value["arguments"]["form"] == "reference"
     arguments = raw(case)[-40:] if by_reference else payload(value["arguments"])
     parent = value["parent"] and (value["parent"]["session"], value["parent"]["sequence"])
-    made = wire.submit(
+    made = client_records.submit(
         value["sequence"],
         value["function"],
         value["options"],
@@ -139,7 +141,7 @@ def test_small_submits_are_equivalent() -> None:
 def test_linked_submits_are_equivalent(dependencies: list[int]) -> None:
     data = b"\x80\x05K\x01."
     arguments, _ = wire.payload(wire.PICKLE, data)
-    whole = wire.submit(9, 2, 3, wire.KIND_PYTHON, arguments, dependencies)
+    whole = client_records.submit(9, 2, 3, wire.KIND_PYTHON, arguments, dependencies)
     assert linked_submit(9, 2, 3, dependencies, data) == whole
 
 
@@ -148,47 +150,50 @@ def test_small_records_are_written(case: Case) -> None:
     value = case["value"]
     if "ranges" in value:
         numbers = [n for first, count in value["ranges"] for n in range(first, first + count)]
-        made = wire.release(reversed(numbers))
+        made = client_records.release(reversed(numbers))
     elif "fields" in value:
         fields = field_values(value["fields"])
         mattering = [f["name"] for f in value["fields"] if f["matters"]]
         body = struct.pack("<II", value["options"], len(fields)) + wire.encode_fields(fields, mattering)
         made = wire.record(wire.DEFINE_OPTIONS, body)
         fields.pop("priority")
-        assert wire.define_options(2, fields)[16:] == made[16 : len(wire.define_options(2, fields))]
+        assert (
+            client_records.define_options(2, fields)[16:]
+            == made[16 : len(client_records.define_options(2, fields))]
+        )
     elif "arguments" in value:
-        made = wire.setup(value["function"], payload(value["arguments"]))
+        made = client_records.setup(value["function"], payload(value["arguments"]))
     elif "sequence" in value:
-        made = wire.cancel(value["sequence"], case.get("flags", 0))
+        made = client_records.cancel(value["sequence"], case.get("flags", 0))
     else:
-        made = wire.forget_function(value["function"])
+        made = client_records.forget_function(value["function"])
     assert made == raw(case)
 
 
 @pytest.mark.parametrize("case", cases("forgetOptions"))
 def test_options_are_forgotten(case: Case) -> None:
-    assert wire.forget_options(case["value"]["options"]) == raw(case)
+    assert client_records.forget_options(case["value"]["options"]) == raw(case)
 
 
 @pytest.mark.parametrize("case", cases("suspend"))
 def test_a_suspension_is_written(case: Case) -> None:
-    assert wire.suspend(**case["value"]) == raw(case)
+    assert client_records.suspend(**case["value"]) == raw(case)
 
 
 def test_a_want_is_written() -> None:
     case = cases("want")[0].values[0]
-    assert wire.want(case["value"]["sequence"]) == raw(case)
+    assert client_records.want(case["value"]["sequence"]) == raw(case)
 
 
 def test_the_records_of_a_returning_client_are_written() -> None:
-    for name, encode in (("expect", wire.expect), ("skip", wire.skip)):
+    for name, encode in (("expect", client_records.expect), ("skip", client_records.skip)):
         case = cases(name)[0].values[0]
         assert encode(case["value"]["sequence"]) == raw(case)
 
 
 @pytest.mark.parametrize("case", cases("batches"))
 def test_a_request_about_batches_is_written(case: Any) -> None:
-    assert wire.batches(**case["value"]) == raw(case)
+    assert client_records.batches(**case["value"]) == raw(case)
 
 
 def test_a_report_of_batches_is_read() -> None:

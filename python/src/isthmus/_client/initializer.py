@@ -8,7 +8,7 @@ from typing import Any
 from .. import _command
 from .._link.swift_definitions import swift_number
 from .._pickling.packing import neutral_arguments, pack
-from .._protocol import wire
+from .._protocol import client_records, wire
 from .._submitter import Submitter
 from ..options import SwiftFunction
 
@@ -33,4 +33,4 @@ def set_up(submitter: Submitter, initializer: Callable[..., object], initargs: t
         packed = pack(engine, (initargs, {}))
         payload, attachments = wire.payload(wire.PICKLE, packed.data, packed.buffers)
     with engine.outbox.lock:
-        engine.outbox.add(wire.setup(number, payload, len(attachments)), attachments)
+        engine.outbox.add(client_records.setup(number, payload, len(attachments)), attachments)

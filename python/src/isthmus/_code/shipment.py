@@ -16,7 +16,7 @@ from isthmus_bridge.shipping import sessions
 from isthmus_bridge.shipping.folders import File
 from isthmus_bridge.shipping.modules import WORKING
 
-from .._protocol import wire
+from .._protocol import client_records, wire
 from ..errors import LimitExceeded
 from . import files
 from .limits import RESTARTS_MAX, SENT_BYTES_MAX, VARIABLE_BYTES_MAX
@@ -208,7 +208,7 @@ def _send(engine: Engine, new: Mapping[str, File], flags: int, **more: Any) -> N
     with outbox.lock:
         # Each setup has a function of its own, by which a durable session tells them apart.
         number = outbox.define(wire.KIND_PYTHON, wire.PICKLE, pickle.dumps(sessions.set_up, 5))
-        body = wire.setup(number, payload)[wire.RECORD_HEADER_BYTES :]
+        body = client_records.setup(number, payload)[wire.RECORD_HEADER_BYTES :]
         outbox.add(wire.record(wire.SETUP, body, flags, len(attachments)), attachments)
 
 

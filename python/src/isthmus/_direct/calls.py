@@ -12,7 +12,7 @@ from .._base.limits import FRAME_BYTES
 from .._engine.engine import Engine
 from .._ledger import set_label
 from .._link.option_sets import OptionSet
-from .._protocol import wire
+from .._protocol import client_records, wire
 from .._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
 from ..future import Future, sized
 from . import limits, records
@@ -98,7 +98,7 @@ class ActorCalls:
                         _hurry(callee)
                     if parent is not None:
                         payload = wire.payload(codec, data)[0]
-                        record = wire.submit(
+                        record = client_records.submit(
                             sequence, number, chosen, kind, payload, links or (), parent, 0, flags
                         )
                     elif links:

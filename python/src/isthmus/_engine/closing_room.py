@@ -12,7 +12,7 @@ from collections.abc import Iterable
 
 from .._base import limits
 from .._link.link import Link
-from .._protocol import wire
+from .._protocol import client_records
 
 
 class ClosingRoom:
@@ -48,7 +48,7 @@ class ClosingRoom:
             self._kept = kept
             if ended:
                 with link.outbox.lock:
-                    link.outbox.add(wire.release(ended))
+                    link.outbox.add(client_records.release(ended))
 
     def _lacks_room(self) -> bool:
         """Whether the last answer names a store in trouble. Asks again if it does not."""
@@ -66,7 +66,7 @@ class ClosingRoom:
         self._request = next(link.ledger.requests)
         reports[self._request] = None
         # A new scheduler is asked again.
-        link.ledger.questions[self._request] = question = wire.memory(self._request)
+        link.ledger.questions[self._request] = question = client_records.memory(self._request)
         with link.outbox.lock:
             link.outbox.add(question)
         return False

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from .._link.link import Link
-from .._protocol import wire
+from .._protocol import client_records, wire
 
 #: How long a closing client waits for its actors to clean up: a little more than their longest default grace.
 ENDING_SECONDS_MAX: Final = 12.0
@@ -48,6 +48,6 @@ class Hosts:
             self._give_up_at = time.monotonic() + ENDING_SECONDS_MAX
             with self._link.outbox.lock:
                 for sequence in self._table.copy():
-                    self._link.outbox.add(wire.cancel(sequence, wire.EVEN_IF_RUNNING))
+                    self._link.outbox.add(client_records.cancel(sequence, wire.EVEN_IF_RUNNING))
         elif time.monotonic() >= self._give_up_at:
             give_up(self._sequences)

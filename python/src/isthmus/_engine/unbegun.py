@@ -13,7 +13,7 @@ from typing import Any
 from .._base import limits
 from .._future_owner import run_callbacks
 from .._link.link import Link
-from .._protocol import wire
+from .._protocol import client_records, wire
 from ..future import Future
 from .lead import Lead
 from .waiting import Condition
@@ -60,7 +60,7 @@ class UnbegunTasks:
                 futures = [future for future in futures if future.sequence in self._ledger.table]
                 for future in futures:
                     caught.setdefault(future.sequence, [])
-                    link.outbox.add(wire.cancel(future.sequence, scope))
+                    link.outbox.add(client_records.cancel(future.sequence, scope))
             self._push()
             self._wait(futures[::-1])
         finally:

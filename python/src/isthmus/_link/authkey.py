@@ -7,7 +7,7 @@ import pickle
 
 from isthmus_bridge import authkey
 
-from .._protocol import wire
+from .._protocol import client_records, wire
 from .outbox import Outbox
 
 
@@ -22,4 +22,4 @@ def share(outbox: Outbox, is_local: bool) -> None:
             return
         outbox.shares_authkey = True
         number = outbox.define(wire.KIND_PYTHON, wire.PICKLE, pickle.dumps(authkey.use, 5), [])
-        outbox.add(wire.setup(number, payload, 0), [])
+        outbox.add(client_records.setup(number, payload, 0), [])

@@ -16,7 +16,7 @@ from typing import Final, TypeAlias
 
 from .._base import limits
 from .._ledger import Ledger
-from .._protocol import wire
+from .._protocol import client_records, wire
 from .outbox import Frame
 
 #: An encoded record with its attachments.
@@ -113,7 +113,7 @@ class History:
         `requests` are the records that ask for what the client still waits for.
         """
         records = list(self._definitions.values())
-        records += [(wire.skip(one), ()) for one in sorted(self.refused) if one <= self.accepted]
+        records += [(client_records.skip(one), ()) for one in sorted(self.refused) if one <= self.accepted]
         cleanups = [record for _, record in self.cleanups]
         defined, last = set(self._definitions), self.accepted
         for frame in (*(frame for _, frame in self.frames), *unacknowledged):
@@ -123,7 +123,9 @@ class History:
                     (sequence,) = _unpack_sequence(record)
                     if sequence > last:
                         last = sequence
-                        records.append((wire.skip(last), ()) if last in self.refused else _repeated(found))
+                        records.append(
+                            (client_records.skip(last), ()) if last in self.refused else _repeated(found)
+                        )
                 elif kind in _DEFINITIONS and (key := (kind, _unpack_number(record)[0])) not in defined:
                     defined.add(key)
                     records.append(found)

@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Final
 
 from .._base import limits
-from .._protocol import wire
+from .._protocol import client_records
 from ..options import TaskOptions
 
 
@@ -22,7 +22,7 @@ class OptionSet:
 
     def __init__(self, given: TaskOptions, unnamed: OptionSet | None = None) -> None:
         self.given = given
-        self.encoded = wire.option_fields(given.fields())
+        self.encoded = client_records.option_fields(given.fields())
         #: The user's own options, if these only add a name for listings.
         self.unnamed = unnamed
         role = given.role

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from .._base import limits
 from .._base.folder import FolderWatch
 from .._ledger import Ledger
-from .._protocol import wire
+from .._protocol import client_records, wire
 from ..errors import LimitExceeded
 from .option_sets import DEFAULTS, OptionSet
 
@@ -181,7 +181,7 @@ class Outbox:
             number = last = self._functions
             while number == last or number in self.defined:
                 number = number % limits.DEFINITION_NUMBER_MAX + 1
-            new = (wire.define_function(number, kind, digest.digest(), data, len(attachments)),)
+            new = (client_records.define_function(number, kind, digest.digest(), data, len(attachments)),)
             size = len(new[0])
             # Otherwise a signal handler has defined a function in the meantime. No calls here; see
             # `interrupts`.
@@ -201,7 +201,7 @@ class Outbox:
         """Tell the scheduler that no later task uses the function. The caller holds the lock."""
         self.defined.discard(function)
         self._ledger.kept.functions.pop(function, None)
-        self.add(wire.forget_function(function))
+        self.add(client_records.forget_function(function))
 
     def retire(self, key: object) -> None:
         """Remove a function from `by_name`, and forget it later. The caller holds the lock."""
@@ -236,8 +236,8 @@ class Outbox:
                 self._check_room_for_options()
                 is_full = False
             number = last % limits.DEFINITION_NUMBER_MAX + 1
-            new = [wire.forget_options(numbers[kept[0]])] if is_full else []
-            new.append(wire.define_options(number, encoded))
+            new = [client_records.forget_options(numbers[kept[0]])] if is_full else []
+            new.append(client_records.define_options(number, encoded))
             size = sum(map(len, new))
             # A signal handler may have defined a set in the meantime, as in `define`.
             if self._options == last and encoded not in numbers:

@@ -15,7 +15,7 @@ from isthmus_bridge import neutral
 
 from .._base import limits
 from .._ledger import Ledger
-from .._protocol import wire
+from .._protocol import client_records
 from .outbox import Outbox
 
 
@@ -83,7 +83,7 @@ class Suspension:
         self._last, self._returns = 0, returns
 
     def _send(self, last: int) -> None:
-        outbox, new = self._outbox, (wire.suspend(self.request + 1, last),)
+        outbox, new = self._outbox, (client_records.suspend(self.request + 1, last),)
         size = len(new[0])
         with outbox.lock:
             # No calls in these lines; see `interrupts`.

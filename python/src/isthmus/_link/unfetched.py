@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Any, Literal
 
 from .._ledger import Callbacks, Ledger, fail, has_callbacks, is_unfetched, lacks_value
-from .._protocol import wire
+from .._protocol import client_records
 from ..errors import ClusterError
 from ..future import Future, is_passed_on
 from .outbox import Outbox
@@ -57,7 +57,7 @@ class UnfetchedValues:
             if sequence in self._asked or not sequence:
                 return False
             # In this order, an interrupt in between leads to a second request and not to a missing one.
-            self._outbox.add(wire.want(sequence))
+            self._outbox.add(client_records.want(sequence))
             self._asked.add(sequence)
         return True
 

@@ -1,6 +1,6 @@
 """Encodes tasks with small pickled arguments, which are most tasks, with a single call of `struct`.
 
-The result is the same as that of `wire.submit`, which encodes any task.
+The result is the same as that of `client_records.submit`, which encodes any task.
 """
 
 from __future__ import annotations

@@ -1,13 +1,14 @@
 """Encodes and decodes the frames and records of a client (docs/internals/wire-protocol.md). No IO, no state.
 
 Functions that encode return a part of a frame. Functions that decode check every length before they use it.
+`client_records` encodes the bodies of what a client sends.
 """
 
 # ruff: noqa: PLC0414 - the aliases make the names of `wire_fields` part of this module
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from struct import Struct
 from typing import Final, NamedTuple
@@ -89,17 +90,13 @@ _HANDSHAKE = Struct("<BBHHBB8sQQQI")
 _FRAME = Struct("<BBHIQQQQ")
 _RECORD = Struct("<BBHI")
 _PAYLOAD = Struct("<BBHI")
-_DEFINITION = Struct("<IBBH16s")
-_SUBMIT_HEAD = Struct("<QIIIBBH")
 _OUTCOME_HEAD = Struct("<QQIBBBBIIQII")
 _PART = Struct("<B7x")
 _ATTEMPT = Struct("<QQII")
 _BACKEND = Struct("<BB")
 _U8 = Struct("<B")
 _U64 = Struct("<Q")
-_U32 = Struct("<I")
 _U32_PAIR = Struct("<II")
-_U64_PAIR = Struct("<QQ")
 
 FRAME_HEADER_BYTES: Final = _FRAME.size
 RECORD_HEADER_BYTES: Final = _RECORD.size
@@ -254,121 +251,6 @@ def payload(codec: int, data: Bytes, buffers: Sequence[Bytes] = ()) -> tuple[byt
     if len(data) < limits.INLINE_BYTES_MAX:
         return _PAYLOAD.pack(codec, FORM_INLINE, len(buffers), len(data)) + bytes(data), list(buffers)
     return _PAYLOAD.pack(codec, FORM_ATTACHED, len(buffers), 0), [data, *buffers]
-
-
-def define_function(
-    function: int, kind: int, digest: bytes, definition: bytes, attachments: int = 0
-) -> bytes:
-    """Encode a function definition. `definition` is an encoded payload."""
-    body = _DEFINITION.pack(function, kind, 0, 0, digest) + definition
-    return record(DEFINE_FUNCTION, body, attachments=attachments)
-
-
-def forget_function(function: int) -> bytes:
-    """Tell the scheduler that no later submit uses the function."""
-    return record(FORGET_FUNCTION, _U32.pack(function))
-
-
-def option_fields(fields: Mapping[str, FieldValue]) -> bytes:
-    """Encode task options. The scheduler must refuse those that it does not know, except `quiet`."""
-    return _U32.pack(len(fields)) + encode_fields(fields, fields.keys() - {"quiet"})
-
-
-def define_options(number: int, fields: Mapping[str, FieldValue] | bytes) -> bytes:
-    """Give a number to task options, or to what `option_fields` has made of them."""
-    encoded = fields if isinstance(fields, bytes) else option_fields(fields)
-    return record(DEFINE_OPTIONS, _U32.pack(number) + encoded)
-
-
-def forget_options(number: int) -> bytes:
-    """Tell the scheduler that no later submit uses these options."""
-    return record(FORGET_OPTIONS, _U32.pack(number))
-
-
-def submit(
-    sequence: int,
-    function: int,
-    options: int,
-    kind: int,
-    arguments: bytes,
-    dependencies: Sequence[int] = (),
-    parent: tuple[int, int] | None = None,
-    attachments: int = 0,
-    flags: int = 0,
-) -> bytes:
-    """Encode a task in its general form. `arguments` is an encoded payload.
-
-    `small_submit` is the fast path.
-    """
-    body = [_SUBMIT_HEAD.pack(sequence, function, options, len(dependencies), kind, 0, 0)]
-    if parent is not None:
-        body.append(_U64_PAIR.pack(*parent))
-    if dependencies:
-        body.append(Struct(f"<{len(dependencies)}Q").pack(*dependencies))
-    body.append(arguments)
-    return record(SUBMIT, b"".join(body), flags if parent is None else flags | HAS_PARENT, attachments)
-
-
-def cancel(sequence: int, scope: int) -> bytes:
-    """Cancel a task. The scope is one of `CANCEL_SCOPES`."""
-    return record(CANCEL, _U64.pack(sequence), flags=scope)
-
-
-def suspend(request: int, last: int) -> bytes:
-    """Let no task up to `last` be placed. 0 resumes them."""
-    return record(SUSPEND, _U64_PAIR.pack(request, last))
-
-
-def release(sequences: Iterable[int]) -> bytes:
-    """Release outcomes. Consecutive sequence numbers are combined to ranges."""
-    ranges: list[tuple[int, int]] = []
-    first = count = 0
-    for sequence in sorted(sequences):
-        if count and sequence == first + count:
-            count += 1
-            continue
-        if count:
-            ranges.append((first, count))
-        first, count = sequence, 1
-    if count:
-        ranges.append((first, count))
-    body = _U32_PAIR.pack(len(ranges), 0) + b"".join(_U64_PAIR.pack(*pair) for pair in ranges)
-    return record(RELEASE, body)
-
-
-def setup(function: int, arguments: bytes, attachments: int = 0) -> bytes:
-    """Define a call that runs once in each executor before its first task of this session."""
-    return record(SETUP, _U32_PAIR.pack(function, 0) + arguments, attachments=attachments)
-
-
-def want(sequence: int) -> bytes:
-    """Request the value of a task, however large it is."""
-    return record(WANT, _U64.pack(sequence))
-
-
-def expect(sequence: int) -> bytes:
-    """Tell a scheduler that has restored the session that the client has no outcome of a task."""
-    return record(EXPECT, _U64.pack(sequence))
-
-
-def skip(sequence: int) -> bytes:
-    """Tell such a scheduler that the submission with this number was refused."""
-    return record(SKIP, _U64.pack(sequence))
-
-
-def batches(request: int, verb: int, name: str) -> bytes:
-    """List the batches, or describe or forget the one with this name."""
-    return record(BATCHES, _U64.pack(request) + _U8.pack(verb) + name.encode())
-
-
-def task_id(session: int, sequence: int) -> bytes:
-    """The arguments of a submission with the flag `IS_ATTACHED`."""
-    return _U64_PAIR.pack(session, sequence)
-
-
-def memory(request: int) -> bytes:
-    """Ask for the state of all stores."""
-    return record(MEMORY, _U64.pack(request))
 
 
 def decode_report(data: Bytes, found: Record, attachments: Sequence[Bytes] = ()) -> tuple[int, bytes]:

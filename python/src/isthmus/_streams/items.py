@@ -13,8 +13,8 @@ from .._base.interrupts import raise_if_from_handler
 from .._base.limits import PAYLOAD_BYTES_MAX
 from .._link.option_sets import DEFAULTS
 from .._owner import Owner, session_of
+from .._protocol import client_records, wire
 from .._protocol import service_records as records
-from .._protocol import wire
 from .._services.call import Call
 from ..errors import LimitExceeded, NotSerializable, pickling_error
 from ..future import Future
@@ -84,7 +84,7 @@ class Shelf:
         engine.lead.wait_for(future, None)
         if future.has_failed():
             future.result()
-        return future, records.payload(wire.RAW, wire.task_id(engine.session_id, future.sequence))
+        return future, records.payload(wire.RAW, client_records.task_id(engine.session_id, future.sequence))
 
     def drop_taken(self) -> None:
         """Free the items that the reader has."""

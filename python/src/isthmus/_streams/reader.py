@@ -7,8 +7,8 @@ from typing import Any
 
 from .._engine.subtasks import current_attempt
 from .._ledger import outcome_lock
+from .._protocol import client_records, wire
 from .._protocol import service_records as records
-from .._protocol import wire
 from .._services.call import Reply, Stream
 from .._services.calls import Calls
 from ..future import Future
@@ -78,7 +78,7 @@ class Reader(Stream):
         withdraw = getattr(self.task, "withdraw", None)
         if not self.task.done() and not (withdraw is not None and withdraw()):
             with engine.outbox.lock:
-                engine.outbox.add(wire.cancel(self.task.sequence, wire.EVEN_IF_RUNNING))
+                engine.outbox.add(client_records.cancel(self.task.sequence, wire.EVEN_IF_RUNNING))
         self._end_call()
 
     def _task_ended(self, _: object) -> None:

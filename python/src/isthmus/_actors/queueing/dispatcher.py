@@ -20,7 +20,7 @@ from ..._base.locks import reentrant_lock
 from ..._engine.subtasks import Attempt
 from ..._future_owner import run_callbacks
 from ..._ledger import fail, outcome_lock
-from ..._protocol import wire
+from ..._protocol import client_records, wire
 from ..._submitter import Submitter
 from ...errors import DeadlineExceeded, ForkedClientError
 from .. import limits
@@ -269,7 +269,7 @@ class Dispatcher:
                 task.is_fixed = True
                 if task.sequence in ledger.table:
                     with ledger.outbox_lock:
-                        self.engine.outbox.add(wire.cancel(task.sequence, wire.EVEN_IF_RUNNING))
+                        self.engine.outbox.add(client_records.cancel(task.sequence, wire.EVEN_IF_RUNNING))
                     self.engine.link.has_given_up = self.sender.has_unsent = True
                     callbacks += ledger.give_up(task, error if task is call else None)
         self.queue.waiting.pop(call, None)

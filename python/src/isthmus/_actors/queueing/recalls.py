@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from ..._protocol import wire
+from ..._protocol import client_records, wire
 from .. import limits
 from .core import CallQueue, Flight
 from .members import Replica
@@ -39,7 +39,7 @@ class Recalls:
         sequence = flight.task.sequence
         if sequence:
             with outbox.lock:
-                outbox.add(wire.cancel(sequence, wire.UNLESS_BEGUN))
+                outbox.add(client_records.cancel(sequence, wire.UNLESS_BEGUN))
             self._sender.has_unsent = True
 
 
