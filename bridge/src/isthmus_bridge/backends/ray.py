@@ -2,12 +2,7 @@
 
 The client keeps Ray's runtime out of this process, so there are no signal handlers, and this process does not
 end with the cluster. A cluster started by this backend is a `ray start` that ends together with this process.
-A group of calls is one Ray task.
-
-Ray cannot cancel a task only if it has not started, and it reports a task that it interrupts as cancelled
-even if all its calls have ended. So two keys in Ray's store decide. A worker writes the *claim* of a group
-and then reads its *order*; this backend writes the order and then reads the claim. At least one of them sees
-the other's key: either the calls do not start, or they are known to have started.
+A group of calls is one Ray task; `ray_task` has its code, and explains how it is cancelled.
 """
 
 from __future__ import annotations
@@ -27,16 +22,23 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.adapters import RAY
-from isthmus_bridge.backends import base, demands, ray_environments, ray_local, ray_probe
+from isthmus_bridge.backends import (
+    demands,
+    ray_environments,
+    ray_errors,
+    ray_local,
+    ray_probe,
+    ray_task,
+)
 from isthmus_bridge.backends.base import BackendError, Options
-from isthmus_bridge.backends.carrying import boot_text, carried
+from isthmus_bridge.backends.carrying import carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
 from isthmus_bridge.backends.ray_head import HEAD_ENVIRONMENT, UV_RUN, Head
 from isthmus_bridge.backends.ray_local import MODE
 from isthmus_bridge.backends.ray_probe import CLIENT_PORT
+from isthmus_bridge.backends.ray_task import key_prefix
 from isthmus_bridge.drivers import of_ray
-from isthmus_bridge.files.names import without_secrets
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,8 +49,6 @@ __all__ = ["CLIENT_PORT", "HEAD_ENVIRONMENT", "RayBackend", "make"]
 
 LOOK_SECONDS = 2.0
 """How often the cluster's resources are checked."""
-GROUPS_PER_PREFIX = 256
-"""So many groups have their keys under one prefix, which a single request deletes."""
 STARTS_MAX = 2
 """How often a first `ray start` may end by itself. Another process may have taken one of its ports."""
 RECONNECT_SECONDS = "10"
@@ -73,79 +73,6 @@ def _imported() -> Any:
     atexit.unregister(RAY.worker.shutdown)
     logging.getLogger("ray").setLevel(logging.ERROR)
     return ray
-
-
-def _summary(error: BaseException) -> str:
-    """One line about an error. The first line of gRPC's own text does not contain the cause."""
-    details = getattr(error, "details", None)
-    text = f"gRPC: {details()}" if callable(details) else f"{type(error).__name__}: {error}"
-    return text.splitlines()[0]
-
-
-_WORKER_TEXT = """
-def provided(package, origins):
-    import ray
-
-    if install(*package):
-        return None
-    references = importlib.import_module("isthmus_bridge.references")
-    keys = references.keys(origins, "ray", references.cluster_in_ray())
-    found = [ray.cloudpickle.loads(bytes.fromhex(key)) for key in keys.values()]
-    return dict(zip(keys, ray.get(found)))
-
-def run_group(package, signals, begun_seconds, name, prefix, data, origins, replies, *buffers):
-    import pickle
-    import threading
-    import ray
-    from ray.exceptions import RayError, RayTaskError
-
-    def ask(name):
-        from isthmus_bridge.backends.remote import Order
-        told = kv_get(f"{prefix}order:{name}".encode())
-        return Order(*map(frozenset, pickle.loads(told))) if told else Order()
-
-    try:
-        replies = list(map(pickle.loads, ray.get(replies)))
-    except RayError:
-        return None
-    begun = ("isthmus-begun:" + name).encode()
-    timer = threading.Timer(begun_seconds, kv_put, (begun, b""))
-    timer.daemon = True
-    if begun_seconds:
-        timer.start()
-    else:
-        timer.run()
-    try:
-        given = provided(package, origins) if origins else None
-        kv_put(f"{prefix}claim:{name}".encode(), b"")
-        reply = run(*package, name, (data, list(buffers)), signals, ask, given=given, replies=replies)
-    except (LookupError, RayTaskError) as error:
-        # An argument is a value of another cluster, or of a task that has failed.
-        remote = importlib.import_module("isthmus_bridge.backends.remote")
-        reply = remote.failure(getattr(error, "cause", error))
-    finally:
-        if timer.finished.is_set():
-            kv_del(begun)
-        timer.cancel()
-    # Return bytes: Ray's client server reads the reply, and could not serialise the buffers of its store
-    # again.
-    return reply if isinstance(reply, str) else pickle.dumps(reply, 5)
-"""
-
-
-def _function() -> Callable[..., Any]:
-    # Create it in a module that workers cannot import, so that it is pickled by value.
-    space: dict[str, Any] = {"__name__": "__main__"}
-    # It uses these before it has installed this package.
-    space |= {"kv_get": RAY.kv_get, "kv_put": RAY.kv_put, "kv_del": RAY.kv_del}
-    exec(boot_text() + _WORKER_TEXT, space)
-    return space["run_group"]  # type: ignore[no-any-return]
-
-
-def _key_prefix(name: str) -> str:
-    """The prefix of the claim and the order of a group."""
-    backend, _, number = name.rpartition("-")
-    return f"isthmus-groups:{backend}:{int(number) // GROUPS_PER_PREFIX}:"
 
 
 class RayBackend(GroupingBackend):
@@ -205,7 +132,7 @@ class RayBackend(GroupingBackend):
 
             if self._address is None:
                 ray_local.check_release(self._ray.__version__)
-            self._ray.remote(**self._how | {"runtime_env": None})(_function())
+            self._ray.remote(**self._how | {"runtime_env": None})(ray_task.function())
         except (RuntimeError, TypeError, ValueError) as error:
             raise BackendError(str(error)) from error
         if self._is_auto:
@@ -237,7 +164,7 @@ class RayBackend(GroupingBackend):
             ) from error
         self._client.log_client.disable_logs()
         self._upload()
-        self._function = ray.remote(_function())
+        self._function = ray.remote(ray_task.function())
         self._run = self._function.options(**self._how)
         self._package = ray.put(tuple(carried()))
         self._for_drivers = cache(partial(of_ray.environment, address, is_own=self._address is None))
@@ -331,7 +258,7 @@ class RayBackend(GroupingBackend):
         try:
             self._with(options)
         except Exception as error:
-            raise BackendError(f"Ray refuses its options: {_summary(error)}") from error
+            raise BackendError(f"Ray refuses its options: {ray_errors.summary(error)}") from error
 
     def _with(self, options: Options) -> Any:
         """The remote function for calls with these options, which replace those of the address."""
@@ -367,12 +294,12 @@ class RayBackend(GroupingBackend):
                     self.begun(key.decode().partition(":")[2])
                     RAY.kv_del(key)
         except Exception as error:
-            self.disconnected(_summary(error))
+            self.disconnected(ray_errors.summary(error))
         finally:
             self._is_looking = False
 
     def _delete_unused(self, prefixes: list[str]) -> None:
-        for prefix in set(prefixes) - set(map(_key_prefix, list(self._groups))):
+        for prefix in set(prefixes) - set(map(key_prefix, list(self._groups))):
             RAY.kv_del(prefix.encode(), del_by_prefix=True)
             self._key_prefixes.pop(prefix, None)
 
@@ -382,7 +309,7 @@ class RayBackend(GroupingBackend):
         origins = {text: tuple(origin) for text, origin in group.references.items()}
         # A call that holds the GIL would keep a later report, and with it its time limit, from happening.
         begun_seconds = group.begun_seconds if group.options.timeout is None else 0
-        prefix = _key_prefix(group.name)
+        prefix = key_prefix(group.name)
         self._key_prefixes[prefix] = None
         arguments = (self._package, (signal.SIGINT,), begun_seconds, group.name, prefix, data, origins)
         group.handle = self._with(group.options).remote(*arguments, group.replies, *buffers)
@@ -397,29 +324,12 @@ class RayBackend(GroupingBackend):
                 return
             self.ended(name, reply if isinstance(reply, str) else pickle.loads(reply))
             return
-        known = self._ray.exceptions
-        words = _summary(error)
-        if isinstance(error, known.TaskCancelledError):
-            group = self._groups.get(name)
-            may_have_run = group is None or not group.is_withdrawn
-            self.failed(name, base.CLIENT_REQUEST, "Ray cancelled it", may_have_run=may_have_run)
-        elif isinstance(error, (known.RuntimeEnvSetupError, ValueError, TypeError)):
-            # Ray's client server returns the last two for invalid options. Another attempt would not help.
-            why = f"Ray refuses its options: {without_secrets(str(error))}"
-            self.failed(name, base.UNSERVABLE, why, may_have_run=False)
-        elif isinstance(error, known.OutOfMemoryError):
-            self.failed(
-                name, base.EXECUTOR_CRASHED, f"there was no memory for it: {words}", may_have_run=True
-            )
-        elif isinstance(error, (known.WorkerCrashedError, known.NodeDiedError, known.RaySystemError)):
-            self.failed(
-                name, base.EXECUTOR_CRASHED, f"the worker that ran it died: {words}", may_have_run=True
-            )
-        elif isinstance(error, known.RayError):
-            self.failed(name, base.WORKER_LOST, f"Ray could not run it: {words}", may_have_run=True)
-        else:
-            self.failed(name, base.WORKER_LOST, f"the connection to Ray was lost: {words}", may_have_run=True)
-            self.disconnected(words)
+        group = self._groups.get(name)
+        is_withdrawn = group is not None and group.is_withdrawn
+        failure = ray_errors.failure(error, self._ray.exceptions, is_withdrawn=is_withdrawn)
+        self.failed(name, failure.reason, failure.why, may_have_run=failure.may_have_run)
+        if failure.is_disconnected:
+            self.disconnected(ray_errors.summary(error))
 
     def stop(self, group: Group) -> None:
         waiting, running = group.to_stop()
@@ -428,7 +338,7 @@ class RayBackend(GroupingBackend):
     def _stop_there(self, group: Group, waiting: list[int], running: list[int]) -> None:
         if group.name not in self._groups:
             return
-        claim, order = (f"{_key_prefix(group.name)}{key}:{group.name}".encode() for key in ("claim", "order"))
+        claim, order = (f"{key_prefix(group.name)}{key}:{group.name}".encode() for key in ("claim", "order"))
         # The worker reads the order when it starts a group and when it is interrupted.
         with contextlib.suppress(Exception):
             RAY.kv_put(order, pickle.dumps((waiting, running)))
