@@ -8,7 +8,6 @@ including `sys.exit`, ends only the task and not the loop.
 from __future__ import annotations
 
 import functools
-import os
 import pickle
 import signal
 import sys
@@ -19,24 +18,12 @@ from weakref import ProxyTypes
 import _isthmus
 from isthmus_bridge import calls, cancellation, endings, results, state
 from isthmus_bridge._limits import INLINE_BYTES_MAX
-from isthmus_bridge.debugging import hooks
 from isthmus_bridge.endings import OutcomeError
 from isthmus_bridge.namespaces import loading
 from isthmus_bridge.neutral import Packed
-from isthmus_bridge.runtime import (
-    children,
-    devices,
-    finalization,
-    imports,
-    output,
-    own_client,
-    path_order,
-    program_modules,
-    stale_imports,
-    suitability,
-    task_end,
-)
+from isthmus_bridge.runtime import devices, executor_start, finalization, output, task_end
 from isthmus_bridge.runtime.builtin_names import watch
+from isthmus_bridge.runtime.call_loading import load_again, load_call
 from isthmus_bridge.runtime.setup import Setups
 from isthmus_bridge.runtime.work import (
     ACTOR_HOST,
@@ -166,7 +153,9 @@ class Executor:
                     raise
                 except BaseException as error:
                     arguments = (calls.PICKLE, payload, ())
-                    call, args, kwargs = self._load_again(error, session, function, arguments, rest or ())
+                    call, args, kwargs = load_again(
+                        self._functions, error, session, function, arguments, rest or ()
+                    )
                     del arguments
                 value = call(*args, **kwargs)
                 if traced() is not None or profiled() is not None or names.changed:
@@ -277,11 +266,13 @@ class Executor:
             return
         arguments = (codec, payload, buffers)
         try:
-            call, args, kwargs = self._load_call(session, function, arguments, dependencies)
+            call, args, kwargs = load_call(self._functions, session, function, arguments, dependencies)
         except (cancellation.TaskCancelled, KeyboardInterrupt):
             raise
         except BaseException as error:
-            call, args, kwargs = self._load_again(error, session, function, arguments, dependencies)
+            call, args, kwargs = load_again(
+                self._functions, error, session, function, arguments, dependencies
+            )
         attempt = cancellation.inner[-1] if cancellation.inner else _isthmus.running()
         with calls.hooked(codec, payload, call, attempt):
             value = call(*args, **kwargs)
@@ -343,41 +334,11 @@ class Executor:
         codec, result_codec, _, buffers, dependencies = plain if kind == PLAIN_CALL else rest
         parts = session, function, (codec, payload, buffers), dependencies
         try:
-            return *self._load_call(*parts), result_codec
+            return *load_call(self._functions, *parts), result_codec
         except cancellation.TaskCancelled:
             raise
         except BaseException as error:
-            return *self._load_again(error, *parts), result_codec
-
-    def _load_call(
-        self, session: int, function: int, arguments: calls.Payload, dependencies: Sequence[calls.Payload]
-    ) -> tuple[Any, Sequence[Any], dict[str, Any]]:
-        call = self._functions.load(session, function) if function else None
-        carried, args, kwargs = calls.load_arguments(
-            session, arguments, dependencies, with_callable=not function
-        )
-        if loading.found:
-            self._functions.share()
-        return call if function else carried, args, kwargs
-
-    def _load_again(
-        self,
-        error: BaseException,
-        session: int,
-        function: int,
-        arguments: calls.Payload,
-        dependencies: Sequence[calls.Payload],
-    ) -> tuple[Any, Sequence[Any], dict[str, Any]]:
-        """Load a call that has failed only because the import system was out of date, or else end it."""
-        self._functions.drop_found()
-        if not stale_imports.may_load_now(error):
-            raise self._loading_failed(error) from error
-        try:
-            return self._load_call(session, function, arguments, dependencies)
-        except (cancellation.TaskCancelled, KeyboardInterrupt):
-            raise
-        except BaseException as again:
-            raise self._loading_failed(again) from again
+            return *load_again(self._functions, error, *parts), result_codec
 
     def _load(self, session: int, function: int) -> Callable[..., Any]:
         return self._functions.load(session, function)
@@ -434,15 +395,6 @@ class Executor:
             self._state.restore_streams()
         self._streams_work = output.flush()
 
-    def _loading_failed(self, error: BaseException) -> OutcomeError:
-        if isinstance(error, calls.FunctionError):
-            return OutcomeError(endings.FUNCTION_NOT_LOADABLE, error)
-        if isinstance(error, calls.ArgumentsError):
-            return OutcomeError(endings.ARGUMENTS_NOT_LOADABLE, error)
-        told = calls.ArgumentsError(calls.loading_failed("the arguments", error))
-        told.__cause__ = error
-        return OutcomeError(endings.ARGUMENTS_NOT_LOADABLE, told)
-
     def _fail(self, error: BaseException) -> None:
         """End the task with the exception that it raised or that prevented it from running.
 
@@ -472,29 +424,8 @@ current: list[Executor] = []
 
 def main(kind: type[Executor] = Executor) -> None:
     """Report that the executor is ready, and run tasks until the worker requests a shutdown."""
-    path_order.arrange()
-    own_client.lend()
-    if problem := suitability.unsupported_reason():
-        _isthmus.failed(problem)
-        os._exit(1)
-    cancellation.install()
-    hooks.install()
-    imports.install()
-    children.adapt()
-    program_modules.install()
-    os.register_at_fork(after_in_child=_isthmus.detach)
-    output.flush_at_line_ends()
+    executor_start.prepare()
     current.append(kind())
-    _isthmus.ready(
-        (
-            ("kind", "python"),
-            ("python", f"{sys.version_info[0]}.{sys.version_info[1]}"),
-            ("python_version", sys.version.split()[0]),
-            ("cloudpickle", suitability.cloudpickle_version()),
-            ("executable", sys.executable),
-            ("hosts", "1"),
-            ("debugging", "1"),
-        )
-    )
+    executor_start.report_ready()
     current[0].run()
     current[0].end()

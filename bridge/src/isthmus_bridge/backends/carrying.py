@@ -14,7 +14,9 @@ from typing import NamedTuple
 __all__ = ["Package", "boot_text", "carried"]
 
 _HERE = Path(__file__).resolve().parent
-_EXECUTOR_MODULES = frozenset({"executor", "state", "builtin_names", "devices"})
+_EXECUTOR_MODULES = frozenset(
+    {"executor", "state", "builtin_names", "call_loading", "devices", "executor_start"}
+)
 """Modules that only an executor needs."""
 _FOLDERS = ("tied", "pickles", "runtime", "shipping", "values")
 _BACKENDS = (
