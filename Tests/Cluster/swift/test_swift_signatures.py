@@ -190,7 +190,7 @@ SETTINGS = f"""
 mypy_path = {ROOT}/python/src
 no_site_packages = True
 follow_imports = skip
-[mypy-isthmus,isthmus.swift_bindings,isthmus.future,isthmus._ledger,isthmus._pickling.packing]
+[mypy-isthmus,isthmus.swift_bindings,isthmus.future,isthmus._task_table,isthmus._pickling.packing]
 follow_imports = silent
 [mypy-isthmus.options,isthmus._streams.stream,isthmus._actors.handle]
 follow_imports = silent

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, Final
 
-from ._ledger import Ledger, Watchers, has_failed, lacks_value, outcome_lock
+from ._ledger import Ledger
+from ._task_table import Watchers, has_failed, lacks_value, outcome_lock
 
 if TYPE_CHECKING:
     import asyncio

@@ -18,7 +18,7 @@ from ._base.persisted import futures_of
 from ._base.threaded import call_in_loop
 from ._completion import replaced
 from ._future_owner import Owner
-from ._ledger import lacks_value
+from ._task_table import lacks_value
 from .future import Future
 
 if TYPE_CHECKING:

@@ -20,7 +20,6 @@ from ._base.function_names import function_name
 from ._base.interrupts import raise_if_from_handler
 from ._engine.engine import Engine
 from ._engine.subtasks import running_attempt
-from ._ledger import set_label
 from ._link.option_sets import OptionSet, option_set, with_name
 from ._link.swift_definitions import swift_number
 from ._pickling.diagnosis import is_out_of_stack, not_serializable, pack_function, too_large_part, wrapped
@@ -41,6 +40,7 @@ from ._pickling.packing import (
 from ._protocol import client_records, transfer_records, wire
 from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
 from ._task import TaskFunction
+from ._task_table import set_label
 from ._ties.values import submit_tied
 from ._transport import memory, segments
 from .errors import LimitExceeded

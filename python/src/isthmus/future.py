@@ -25,7 +25,10 @@ from ._base.durations import Duration, in_seconds
 from ._base.limits import INLINE_BYTES_MAX, REPLAY_FREE_BYTES_MAX
 from ._future_owner import Awaited, Owner, debugging, run_callbacks
 from ._hyperlink import html_table
-from ._ledger import (
+from ._pickling import packing as pickling
+from ._pickling.kept import Input
+from ._protocol import wire
+from ._task_table import (
     EXCEPTION,
     NOTHING,
     PICKLED,
@@ -39,9 +42,6 @@ from ._ledger import (
     lacks_value,
     outcome_lock,
 )
-from ._pickling import packing as pickling
-from ._pickling.kept import Input
-from ._protocol import wire
 
 T = TypeVar("T")
 

@@ -21,9 +21,9 @@ from ._actors.pool import ActorPool
 from ._actors.pool_handle import PoolHandle
 from ._actors.queueing.futures import BatchedFuture, QueuedFuture
 from ._base.durations import Duration
-from ._ledger import VALUE
 from ._methods.actors import recipe_of
 from ._streams.stream import Stream
+from ._task_table import VALUE
 from .errors import ResultNotLoadable
 from .future import Future
 from .options import swift

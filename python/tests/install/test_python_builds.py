@@ -154,7 +154,7 @@ def test_lazy_annotations_of_a_script(tmp_path: Path) -> None:
 INTERRUPTS = """
 import os
 import isthmus
-from isthmus._ledger import outcome_lock
+from isthmus._task_table import outcome_lock
 from signal_injector import SignalInjector
 
 def interrupt(_):

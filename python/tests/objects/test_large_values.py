@@ -17,7 +17,7 @@ from client_support import eventually, finished, program
 import isthmus
 from isthmus import Client
 from isthmus._base import limits
-from isthmus._ledger import UNFETCHED, is_unfetched, settle
+from isthmus._task_table import UNFETCHED, is_unfetched, settle
 
 LARGE = 8 * limits.VALUE_BYTES_UNASKED_MAX
 

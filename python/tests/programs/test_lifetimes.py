@@ -100,7 +100,7 @@ def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
             warnings.simplefilter("ignore")
             import client_tasks as tasks
             import cloudpickle.cloudpickle
-            from isthmus._ledger import outcome_lock
+            from isthmus._task_table import outcome_lock
             from isthmus_bridge import classes
             from isthmus import Client, ForkedClientError
             from isthmus._client.process_events import leaving

@@ -9,9 +9,9 @@ from typing import Any, Final
 from isthmus_bridge import actors
 
 from .. import _current
-from .._ledger import label_of
 from .._owner import engine_of
 from .._streams.reader import Reader
+from .._task_table import label_of
 from ..errors import ForkedClientError, RemoteError, ServiceError
 from ..future import Future
 from ..options import ActorRole, SwiftFunction, TaskOptions

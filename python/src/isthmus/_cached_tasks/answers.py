@@ -21,8 +21,8 @@ from isthmus_bridge.runtime.imports import stamp
 
 from .._code import stale
 from .._future_owner import Owner
-from .._ledger import PICKLED
 from .._outcomes import Outcome
+from .._task_table import PICKLED
 from ..errors import ClusterError
 from ..future import Future
 from . import limits

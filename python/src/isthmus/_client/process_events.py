@@ -13,7 +13,7 @@ from isthmus_bridge.runtime import client_features
 
 from .._base.interrupts import is_interactive
 from .._base.locks import reentrant_lock
-from .._ledger import reset_outcome_lock
+from .._task_table import reset_outcome_lock
 
 if TYPE_CHECKING:
     from .._engine.engine import Engine

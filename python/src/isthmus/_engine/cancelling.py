@@ -14,9 +14,9 @@ from typing import Any
 from .._base import limits
 from .._base.interrupts import is_interactive
 from .._future_owner import run_callbacks
-from .._ledger import Callbacks
 from .._link.link import Link
 from .._protocol import wire
+from .._task_table import Callbacks
 from ..future import Future
 from .hosts import Hosts
 from .lead import Lead

@@ -20,11 +20,12 @@ from typing import Any
 
 from .._base import limits
 from .._future_owner import Awaited, run_callbacks
-from .._ledger import Callbacks, Ledger, OpenCalls
+from .._ledger import Ledger, OpenCalls
 from .._link import authkey
 from .._link.link import Link
 from .._link.outage import Outage, Timeout
 from .._protocol import wire
+from .._task_table import Callbacks
 from .._transport.search import Search
 from ..errors import ClusterError, ForkedClientError
 from ..future import Future

@@ -27,8 +27,8 @@ from typing import Protocol
 from .._base import limits
 from .._base.threaded import Stop, stop_of_thread
 from .._future_owner import Awaited
-from .._ledger import sleep_until_done
 from .._link.link import Link
+from .._task_table import sleep_until_done
 from ..future import Arrival, Future
 from .waiting import CancellationCheck, running_loop
 from .waker import CLOSED, Waker

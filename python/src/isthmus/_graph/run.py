@@ -21,11 +21,11 @@ from isthmus_bridge.graphs import SETTINGS, Call, container, evaluate, identity,
 
 from .._base.function_names import node_name
 from .._engine.waiting import Condition
-from .._ledger import is_unfetched
 from .._link.option_sets import OptionSet, with_name
 from .._requests.put import put
 from .._submitter import Submitter
 from .._task import Node, TaskFunction
+from .._task_table import is_unfetched
 from .._ties.functions import find, resolved
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from .._ledger import Ledger, fail
+from .._ledger import Ledger
+from .._task_table import fail
 from .._transport.search import Search
 from ..errors import ClusterError, SessionLost, SessionRefused
 from ..future import Future

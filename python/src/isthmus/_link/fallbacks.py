@@ -8,9 +8,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from .._ledger import Ledger, label_of
+from .._ledger import Ledger
 from .._outcomes import choices
 from .._protocol import wire
+from .._task_table import label_of
 from ..future import Future
 
 _logger: Final = logging.getLogger("isthmus")

@@ -11,7 +11,7 @@ from concurrent.futures._base import FINISHED
 from typing import Any
 
 from .._future_owner import Owner
-from .._ledger import UNFETCHED, is_unfetched, settle
+from .._task_table import UNFETCHED, is_unfetched, settle
 from ..future import Future, set_lost
 
 

@@ -12,8 +12,8 @@ from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .._base import limits
-from .._ledger import label_of
 from .._outcomes import Output, RawOutcome, decode
+from .._task_table import label_of
 from ..errors import IsthmusError
 from ..future import Future
 from ..options import TaskOptions

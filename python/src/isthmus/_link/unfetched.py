@@ -11,8 +11,9 @@ import weakref
 from collections.abc import Iterable
 from typing import Any, Literal
 
-from .._ledger import Callbacks, Ledger, fail, has_callbacks, is_unfetched, lacks_value
+from .._ledger import Ledger
 from .._protocol import client_records
+from .._task_table import Callbacks, fail, has_callbacks, is_unfetched, lacks_value
 from ..errors import ClusterError
 from ..future import Future, is_passed_on
 from .outbox import Outbox

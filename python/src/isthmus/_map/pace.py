@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from isthmus_bridge.runtime.machine import cores
 
-from .._ledger import is_unfetched, size_of
+from .._task_table import is_unfetched, size_of
 from ..future import Future
 from . import limits
 

@@ -11,8 +11,8 @@ from collections import deque
 
 from .. import _memory as memory
 from .._base import limits
-from .._ledger import is_unfetched
 from .._submitter import Submitter
+from .._task_table import is_unfetched
 from ..errors import ClusterError
 from ..future import release
 from .pace import Chunk

@@ -23,9 +23,9 @@ from .._base import limits as client_limits
 from .._engine.engine import Engine
 from .._engine.subtasks import current_attempt, owning_attempt
 from .._engine.waiting import Condition
-from .._ledger import outcome_lock
 from .._protocol import service_records as records
 from .._protocol import wire
+from .._task_table import outcome_lock
 from ..errors import ClusterError, MessageTooLarge, NotHeld, QueueFull, ServiceError
 from . import limits
 from .call import Call, Scope, Stream, Window, wait_for_confirmation

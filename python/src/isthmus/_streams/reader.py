@@ -6,11 +6,11 @@ from concurrent.futures import CancelledError
 from typing import Any
 
 from .._engine.subtasks import current_attempt
-from .._ledger import outcome_lock
 from .._protocol import client_records, wire
 from .._protocol import service_records as records
 from .._services.call import Reply, Stream
 from .._services.calls import Calls
+from .._task_table import outcome_lock
 from ..future import Future
 from . import limits
 from .hanging_up import Neglect

@@ -19,9 +19,9 @@ from ..._base.interrupts import is_interactive
 from ..._base.locks import reentrant_lock
 from ..._engine.subtasks import Attempt
 from ..._future_owner import run_callbacks
-from ..._ledger import fail, outcome_lock
 from ..._protocol import client_records, wire
 from ..._submitter import Submitter
+from ..._task_table import fail, outcome_lock
 from ...errors import DeadlineExceeded, ForkedClientError
 from .. import limits
 from ..serving import Serving

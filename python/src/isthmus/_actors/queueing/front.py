@@ -21,13 +21,13 @@ from ..._base.interrupts import is_interactive, raise_if_from_handler
 from ..._base.threaded import stop_of_thread
 from ..._engine.subtasks import Attempt, current_attempt
 from ..._engine.waiting import Condition, running_loop
-from ..._ledger import outcome_lock
 from ..._link.option_sets import DEFAULTS
 from ..._pickling.diagnosis import not_serializable, wrapped
 from ..._pickling.packing import PROTOCOL, Packed
 from ..._requests.put import put
 from ..._streams.reader import Reader
 from ..._submitter import Submitter
+from ..._task_table import outcome_lock
 from ...errors import LimitExceeded, PoolFull
 from ...future import Future, set_limits
 from .. import limits
