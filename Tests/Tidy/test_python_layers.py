@@ -19,7 +19,8 @@ LAYERS = {
     "basics": "errors _base _hyperlink _current",
     "protocol": "_protocol _wire_fields",
     "values": "_pickling _command_outcomes _outcomes _requirements options _command",
-    "connection": "_transport _task_table _ledger _awaiting _future_owner future _link _engine _direct",
+    "connection": "_transport _task_table _ledger _awaiting _future_owner _future_internals future _link "
+    "_engine _direct",
     "tasks": "_running_task _completion _signatures _progress _task _ties _submitter _requests _memory "
     "_batches _owner _replay",
     "many calls": "_completion_async _map _graph",

@@ -192,7 +192,7 @@ no_site_packages = True
 follow_imports = skip
 [mypy-isthmus,isthmus.swift_bindings,isthmus.future,isthmus._task_table,isthmus._pickling.packing]
 follow_imports = silent
-[mypy-isthmus.options,isthmus._streams.stream,isthmus._actors.handle]
+[mypy-isthmus._future_internals,isthmus.options,isthmus._streams.stream,isthmus._actors.handle]
 follow_imports = silent
 """
 

@@ -13,7 +13,8 @@ from ._base.durations import Duration, in_seconds
 from ._base.interrupts import is_interactive
 from ._base.persisted import futures_of
 from ._base.threaded import stop_of_thread
-from .future import cancel_interrupted, read_answer
+from ._future_internals import cancel_interrupted
+from .future import read_answer
 
 #: Polars installs a handler for Ctrl-C after which the system resumes a wait, unless that has a timeout.
 _FOR_EVER_SECONDS = 1e9

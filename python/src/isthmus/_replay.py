@@ -24,13 +24,14 @@ from . import _outcomes as outcomes
 from ._base import limits
 from ._base.interrupts import raise_if_from_handler
 from ._engine.engine import Engine
+from ._future_internals import fetch_value
 from ._link.option_sets import DEFAULTS, with_name
 from ._pickling.kept import Charged, Input
 from ._protocol import wire
 from ._submitter import Submitter
 from ._task_table import failed_call, undecoded
 from .errors import CannotReplay
-from .future import Future, fetch_value
+from .future import Future
 
 _YOURSELF: Final = "Call the function yourself, or put breakpoint() into it and submit it again"
 _REASONS: Final = {

@@ -20,6 +20,7 @@ from ._base.function_names import function_name
 from ._base.interrupts import raise_if_from_handler
 from ._engine.engine import Engine
 from ._engine.subtasks import running_attempt
+from ._future_internals import set_limits, sized
 from ._link.option_sets import OptionSet, option_set, with_name
 from ._link.swift_definitions import swift_number
 from ._pickling.diagnosis import is_out_of_stack, not_serializable, pack_function, too_large_part, wrapped
@@ -44,7 +45,7 @@ from ._task_table import set_label
 from ._ties.values import submit_tied
 from ._transport import memory, segments
 from .errors import LimitExceeded
-from .future import Future, failed, set_limits, sized
+from .future import Future, failed
 from .options import SwiftFunction, TaskOptions
 
 if TYPE_CHECKING:

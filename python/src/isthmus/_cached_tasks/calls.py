@@ -22,6 +22,7 @@ from .. import _current
 from .._base import limits as client_limits
 from .._base.interrupts import raise_if_from_handler
 from .._command import Command
+from .._future_internals import keep
 from .._link.option_sets import DEFAULTS, OptionSet
 from .._methods import services
 from .._outcomes import OnHit
@@ -31,7 +32,7 @@ from .._pickling.packing import definition_by_name, pack, registered
 from .._places import workers
 from .._protocol import wire
 from .._submitter import Submitter
-from ..future import Future, keep
+from ..future import Future
 from ..options import SwiftFunction, TaskOptions
 from . import limits
 from .answers import Answered, Answers, Lease

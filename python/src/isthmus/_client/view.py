@@ -13,6 +13,7 @@ from .._base.durations import Duration, in_seconds
 from .._base.results import AsyncResults
 from .._base.threaded import awaitable
 from .._batches import map_calls
+from .._future_internals import set_limits
 from .._link.option_sets import option_set
 from .._methods import actors as _actors
 from .._methods import collections, gangs
@@ -21,7 +22,7 @@ from .._signatures.calls import Calls
 from .._task import Node, TaskFunction, TaskMethod
 from .._ties.functions import ORDINARY, find, resolved
 from ..errors import ClusterError
-from ..future import Future, set_limits
+from ..future import Future
 from ..options import SwiftFunction, TaskOptions
 from .hosted import on_host
 

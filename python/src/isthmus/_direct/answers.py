@@ -16,8 +16,9 @@ from typing import Any, Final, cast
 from .._base.interrupts import raise_if_from_handler
 from .._base.limits import FRAME_BYTES
 from .._engine.engine import Engine
+from .._future_internals import is_passed_on
 from .._protocol import wire
-from ..future import Future, is_passed_on
+from ..future import Future
 from . import limits, records
 from .line import Callee, Line
 

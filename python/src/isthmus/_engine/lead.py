@@ -26,10 +26,11 @@ from typing import Protocol
 
 from .._base import limits
 from .._base.threaded import Stop, stop_of_thread
+from .._future_internals import Arrival
 from .._future_owner import Awaited
 from .._link.link import Link
 from .._task_table import sleep_until_done
-from ..future import Arrival, Future
+from ..future import Future
 from .waiting import CancellationCheck, running_loop
 from .waker import CLOSED, Waker
 

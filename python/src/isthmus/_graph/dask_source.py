@@ -13,13 +13,14 @@ from isthmus_bridge.graphs import identity, value_of
 from isthmus_bridge.runtime.dask_writes import Exclusion
 
 from .._engine.engine import Engine
+from .._future_internals import keep, set_limits
 from .._pickling import handles
 from .._pickling.packing import PROTOCOL
 from .._submitter import Submitter
 from .._task import TaskFunction
 from .._ties.functions import find
 from .._ties.rule import obstacle, tied_to, warn
-from ..future import Future, keep, set_limits
+from ..future import Future
 from ..options import SwiftFunction, TaskOptions
 from . import asks_for_native_workers, dask_settings
 from .dask_annotations import Annotations

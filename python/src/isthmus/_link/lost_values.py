@@ -10,9 +10,10 @@ from collections.abc import Callable
 from concurrent.futures._base import FINISHED
 from typing import Any
 
+from .._future_internals import set_lost
 from .._future_owner import Owner
 from .._task_table import UNFETCHED, is_unfetched, settle
-from ..future import Future, set_lost
+from ..future import Future
 
 
 class _Try(Future[Any]):

@@ -11,11 +11,12 @@ import weakref
 from collections.abc import Iterable
 from typing import Any, Literal
 
+from .._future_internals import is_passed_on
 from .._ledger import Ledger
 from .._protocol import client_records
 from .._task_table import Callbacks, fail, has_callbacks, is_unfetched, lacks_value
 from ..errors import ClusterError
-from ..future import Future, is_passed_on
+from ..future import Future
 from .outbox import Outbox
 
 

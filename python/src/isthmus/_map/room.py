@@ -11,10 +11,10 @@ from collections import deque
 
 from .. import _memory as memory
 from .._base import limits
+from .._future_internals import release
 from .._submitter import Submitter
 from .._task_table import is_unfetched
 from ..errors import ClusterError
-from ..future import release
 from .pace import Chunk
 
 

@@ -17,9 +17,9 @@ from .._base import limits as client_limits
 from .._base.durations import Duration, in_seconds
 from .._engine.engine import Engine
 from .._engine.subtasks import Attempt
+from .._future_internals import Arrival
 from .._future_owner import Awaited, run_callbacks
 from .._task_table import EXCEPTION, NOTHING, RAW, VALUE, Entry, outcome_lock
-from ..future import Arrival
 from . import limits
 from .confirmation import Confirmation
 

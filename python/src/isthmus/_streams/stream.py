@@ -14,6 +14,7 @@ from isthmus_bridge import neutral
 
 from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
+from .._future_internals import set_limits
 from .._link.option_sets import DEFAULTS
 from .._owner import AnyView, client_and_options, session_of
 from .._protocol import wire
@@ -22,7 +23,7 @@ from .._task import TaskFunction
 from .._ties.functions import find, resolved
 from .._ties.hosts import on_hosted_workers
 from ..errors import ResultNotLoadable, TaskLost, ValueLost
-from ..future import Future, set_limits
+from ..future import Future
 from ..options import SwiftFunction, TaskOptions
 from .hanging_up import loop_begins
 from .producer import produce

@@ -17,13 +17,14 @@ from .._base import limits
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
 from .._engine.engine import Engine
+from .._future_internals import keep
 from .._link.option_sets import OptionSet, option_set, with_name
 from .._pickling import handles
 from .._pickling.diagnosis import not_serializable
 from .._pickling.packing import PROTOCOL, pack
 from .._protocol import wire
 from ..errors import LimitExceeded
-from ..future import Future, keep
+from ..future import Future
 from ..options import TaskOptions
 from .rule import obstacle, tied_to, warn
 

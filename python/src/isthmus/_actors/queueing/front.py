@@ -21,6 +21,7 @@ from ..._base.interrupts import is_interactive, raise_if_from_handler
 from ..._base.threaded import stop_of_thread
 from ..._engine.subtasks import Attempt, current_attempt
 from ..._engine.waiting import Condition, running_loop
+from ..._future_internals import set_limits
 from ..._link.option_sets import DEFAULTS
 from ..._pickling.diagnosis import not_serializable, wrapped
 from ..._pickling.packing import PROTOCOL, Packed
@@ -29,7 +30,7 @@ from ..._streams.reader import Reader
 from ..._submitter import Submitter
 from ..._task_table import outcome_lock
 from ...errors import LimitExceeded, PoolFull
-from ...future import Future, set_limits
+from ...future import Future
 from .. import limits
 from ..serving import Serving
 from . import arguments

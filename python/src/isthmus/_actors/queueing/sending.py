@@ -14,13 +14,13 @@ from typing import Any, Final
 from isthmus_bridge import actors, envelopes
 
 from ..._base import limits
+from ..._future_internals import set_limits
 from ..._link.swift_definitions import swift_number
 from ..._pickling.packing import Packed
 from ..._protocol import wire
 from ..._submitter import StaleNumber, Submitter
 from ..._task_table import fail
 from ...errors import ClusterError, LimitExceeded, SessionLost
-from ...future import set_limits
 from ...options import ActorRole, SwiftFunction, TaskOptions
 from . import arguments
 from .core import PROBED, CallQueue, Flight
