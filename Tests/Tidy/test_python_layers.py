@@ -21,8 +21,8 @@ LAYERS = {
     "values": "_pickling _command_outcomes _outcomes _requirements options _command",
     "connection": "_transport _task_table _ledger _awaiting _future_owner _future_internals future _link "
     "_engine _direct",
-    "tasks": "_running_task _completion _signatures _progress _task _ties _submitter _requests _memory "
-    "_batches _owner _replay",
+    "tasks": "_running_task _completion _signatures _progress _task _ties _definitions _swift_calls "
+    "_submitter _requests _memory _batches _owner _replay",
     "many calls": "_completion_async _map _graph",
     "features": "_code _services metrics _streams _actors _cache _redis_broker _netcdf _places",
     "client": "_methods _cached_tasks _client client _current_client swift_bindings",

@@ -163,7 +163,7 @@ class _Loader:
                 )
             submitter, options = Submitter(self._engine), with_name(DEFAULTS, "input for replay")
             payload = wire.Payload(wire.PICKLE, dependencies.ONE_DEPENDENCY, ())
-            number = submitter.importable_number(calls.convert)
+            number = submitter.definitions.importable_number(calls.convert)
             future = submitter.add(number, options, wire.KIND_PYTHON, payload, [future.sequence])
             fetch_value(future)
             received = undecoded(future)

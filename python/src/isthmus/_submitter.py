@@ -9,37 +9,23 @@ from collections.abc import Callable
 from concurrent.futures import CancelledError
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from isthmus_bridge.graphs import Listing
 from isthmus_bridge.pickles.large_bytes import OUT_OF_BAND_BYTES_MIN, with_out_of_band
 from isthmus_bridge.runtime.client_features import hooks
 
-from . import _command
 from ._base import import_guard as _import_guard
 from ._base import limits
-from ._base.function_names import function_name
 from ._base.interrupts import raise_if_from_handler
+from ._definitions import Definitions, named
 from ._engine.engine import Engine
 from ._engine.subtasks import running_attempt
 from ._future_internals import set_limits, sized
-from ._link.option_sets import OptionSet, option_set, with_name
-from ._link.swift_definitions import swift_number
-from ._pickling.diagnosis import is_out_of_stack, not_serializable, pack_function, too_large_part, wrapped
-from ._pickling.function_cache import FunctionCache
+from ._link.option_sets import OptionSet, option_set
+from ._pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part
 from ._pickling.handles import HandleError
-from ._pickling.packing import (
-    PROTOCOL,
-    Packed,
-    definition_by_name,
-    is_importable,
-    neutral_arguments,
-    pack,
-    pack_futures,
-    registered,
-    too_large,
-    with_context,
-)
+from ._pickling.packing import PROTOCOL, pack, pack_futures, registered, too_large, with_context
 from ._protocol import client_records, transfer_records, wire
 from ._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
+from ._swift_calls import submit_swift
 from ._task import TaskFunction
 from ._task_table import set_label
 from ._ties.values import submit_tied
@@ -72,8 +58,9 @@ class Submitter:
     """Converts calls to tasks of one session. Whatever has it reaches the rest through `engine`."""
 
     __slots__ = (
-        "_actors", "_by_name", "_cached", "_known", "_ledger", "_listings", "_merged", "_outbox",
-        "_outbox_lock", "_registered", "_running", "_snapshot", "_table", "_values", "engine", "initializer",
+        "_actors", "_by_name", "_cached", "_known", "_ledger", "_merged", "_number", "_outbox",
+        "_outbox_lock", "_registered", "_running", "_snapshot", "_table", "definitions", "engine",
+        "initializer",
     )  # fmt: skip
 
     def __init__(self, engine: Engine) -> None:
@@ -85,13 +72,11 @@ class Submitter:
         self._snapshot = segments.snapshot if engine.is_local else memory.snapshot
         self._by_name = engine.outbox.by_name
         self._running = running_attempt()
-        #: One `Listing` for each function of a graph, by the function's `id`, so that it is defined only
-        #: once.
-        self._listings: dict[int, Listing] = {}
         self._merged: dict[tuple[TaskFunction[..., Any], OptionSet], tuple[OptionSet, Any, Any]] = {}
-        self._values = FunctionCache(engine, self._define_packed, self.forget, engine.ledger.functions_lock)
+        self.definitions = Definitions(engine, self.refusal)
         #: The first lookup of `FunctionCache.find`, without the cost of a Python call.
-        self._known = self._values.known.get
+        self._known = self.definitions.values.known.get
+        self._number = self.definitions.number
         #: The modules whose functions are sent by value, as of the time when the functions were defined.
         self._registered = frozenset(registered)
         self._cached: Any = None
@@ -120,17 +105,17 @@ class Submitter:
     ) -> Future[T]:
         """Convert a call to a task."""
         if self._registered != registered:
-            self._look_again()
+            self._registered = self.definitions.look_again()
         try:
             number = self._by_name.get(function)
         except TypeError:
-            number, options = 0, self.named(function, options)
+            number, options = 0, named(function, options)
         if number is None:
             known = self._known(id(function))
-            if known is not None and (named := known.options.get(options)) and known.watch.holds(function):
-                number, options = known.number, named
+            if known is not None and (ready := known.options.get(options)) and known.watch.holds(function):
+                number, options = known.number, ready
             elif isinstance(function, SwiftFunction):
-                return self.submit_swift(function, args, kwargs, options)
+                return submit_swift(self, function, args, kwargs, options)
             else:
                 number, options = self._number(function, options)
         engine = self.engine
@@ -239,19 +224,6 @@ class Submitter:
         if is_out_of_stack(error):
             raise RecursionError("maximum recursion depth exceeded while a call was submitted") from error
         return self.failed(not_serializable(self.engine, error, function, args, kwargs))
-
-    def _number(self, function: Callable[..., Any], options: OptionSet) -> tuple[int, OptionSet]:
-        """The number of a function and its options, with a name for listings. 0: the call must contain it."""
-        known = self._values.find(function)
-        if known is not None:
-            named = known.options.get(options)
-            if named is None:
-                if len(known.options) >= limits.NAMED_OPTIONS_MAX:
-                    known.options.clear()
-                named = known.options[options] = self.named(function, options)
-            return known.number, named
-        number = self._define(function)
-        return number, options if number else self.named(function, options)
 
     def _check(self, number: int, late: bool = False) -> None:
         """Raise an exception if the task cannot be submitted. The caller holds the outbox's lock."""
@@ -363,66 +335,9 @@ class Submitter:
         blocked = self.engine.blocked
         return None if blocked is None else blocked.subtasks.parent()
 
-    def importable_number(self, function: Callable[..., Any]) -> int:
-        """The number of an importable function, which is defined if it is new."""
-        return self._by_name.get(function) or self._define(function)
-
     def keep(self, data: wire.Bytes) -> wire.Bytes:
         """A copy of a large buffer, in the memory from which it is sent."""
         return self._snapshot(data)
-
-    def _define(self, function: Callable[..., Any]) -> int:
-        """The number of an importable function; 0 if the function has to be sent by value."""
-        outbox = self._outbox
-        definition = definition_by_name(function)
-        if definition is None:
-            return 0
-        return outbox.define_once(function, wire.KIND_PYTHON, wire.PICKLE, definition)
-
-    def submit_swift(
-        self,
-        function: SwiftFunction,
-        args: tuple[Any, ...],
-        kwargs: dict[str, Any],
-        options: OptionSet,
-        late: bool = False,
-        chunked: bool = False,
-    ) -> Future[Any]:
-        """Submit a call of a registered Swift function, or of a command.
-
-        If `chunked` is true, `args` are columns, and the function is called for each row.
-        """
-        from isthmus_bridge import neutral
-        from isthmus_bridge.values import columns
-
-        number = swift_number(self._outbox, function, chunked, options.given)
-        if isinstance(function, _command.Command):
-            _command.check_options(function, options.given)
-            args, kwargs = _command.call_of(function, args, kwargs)
-        elif chunked:
-            args = (tuple(map(columns.packed, args)),)
-        try:
-            join = segments.joined if self.engine.is_local else memory.joined
-            packed = neutral_arguments(self.engine, args, kwargs, join)
-        except neutral.NeutralError as error:
-            message = f"{error} [in the arguments of {function!r}]"
-            return self.failed(wrapped(error, message), late)
-        payload = wire.Payload(wire.NEUTRAL, packed.data, ())
-        return self.add(number, options, _command.kind_of(function), payload, packed.dependencies, late)
-
-    def define_value(self, value: Any) -> int:
-        """Define a callable with the values that it captures at this moment, and return its number."""
-        return self._define_packed(pack_function(self.engine, value))
-
-    def _define_packed(self, packed: Packed) -> int:
-        with self._outbox_lock:
-            if self._ledger.refusal is not None:
-                raise self.refusal()
-            return self._outbox.define(wire.KIND_PYTHON, wire.PICKLE, packed.data, packed.buffers)
-
-    def named(self, function: object, options: OptionSet) -> OptionSet:
-        """The options with the name under which a function that is sent by value appears in listings."""
-        return with_name(options, function_name(function))
 
     def submit_listing(
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
@@ -433,18 +348,7 @@ class Submitter:
         """
         if isinstance(function, SwiftFunction):
             return self.submit(function, args, kwargs, options)
-        return self.submit(self.listing(function), args, kwargs, self.named(function, options))
-
-    def listing(self, function: Callable[..., Any]) -> Listing:
-        """The function as a node of a Dask graph."""
-        # Use the identity, because functions that are equal may have captured different values.
-        listing = self._listings.get(id(function))
-        if listing is None:
-            most = limits.FUNCTIONS_KEPT_MAX if is_importable(function) else limits.VALUES_KEPT_MAX
-            if len(self._listings) >= most:
-                self._listings.clear()
-            listing = self._listings[id(function)] = Listing(function)
-        return listing
+        return self.submit(self.definitions.listing(function), args, kwargs, named(function, options))
 
     def submit_task(
         self,
@@ -466,19 +370,6 @@ class Submitter:
         future: Future[T] = (cached or self).submit(function.importable(), args, kwargs, number)
         set_limits(future, time_limits)
         return future
-
-    def forget(self, number: int) -> None:
-        """Release a function that was sent by value. Another thread may be about to use its number."""
-        with self._outbox_lock:
-            self._outbox.forget(number)
-
-    def _look_again(self) -> None:
-        """The registered modules have changed: functions sent by name may now have to be sent by value."""
-        self._values.clear()
-        with self._outbox_lock:
-            self._registered = frozenset(registered)
-            for key in [key for key in self._by_name if not isinstance(key, tuple)]:
-                self._outbox.retire(key)
 
     def options(self, options: TaskOptions) -> OptionSet:
         """The options in the form that the other methods take."""

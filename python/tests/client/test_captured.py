@@ -207,7 +207,7 @@ class Program:
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_changed_function_is_sent_again(cluster: Client, change: str) -> None:
     program = Program()
-    definitions = cluster._connection.submitter._values.known
+    definitions = cluster._connection.submitter.definitions.values.known
 
     def check() -> None:
         assert cluster.submit(program.task).result(60) == program.task()
@@ -272,7 +272,7 @@ def test_a_large_global_is_sent_again_only_after_a_change(cluster: Client) -> No
     program = Program()
     exec("import numpy\nlarge = numpy.zeros(100_000)\ndef get(n): return large[n]", program.space)
     get, ledger = program.space["get"], cluster._engine.ledger
-    definitions = cluster._connection.submitter._values.known
+    definitions = cluster._connection.submitter.definitions.values.known
 
     def submitted(count: int) -> tuple[set[float], int, set[int]]:
         before = ledger.credit.bytes_submitted

@@ -22,6 +22,7 @@ from .. import _current
 from .._base import limits as client_limits
 from .._base.interrupts import raise_if_from_handler
 from .._command import Command
+from .._definitions import named
 from .._future_internals import keep
 from .._link.option_sets import DEFAULTS, OptionSet
 from .._methods import services
@@ -129,7 +130,7 @@ class CachedCalls:
         if function is graphs.identity or type(function) is SwiftFunction:
             return self._submitter.submit_listing(function, args, kwargs, options)
         _refuse_command(function)
-        return self.submit(self._submitter.listing(function), args, kwargs, options)
+        return self.submit(self._submitter.definitions.listing(function), args, kwargs, options)
 
     def wrapped(self, function: Any, options: TaskOptions, *, is_whole_task: bool = True) -> CachedFunction:
         """The function with its digest. Raises `TypeError` if it cannot be hashed."""
@@ -211,7 +212,7 @@ class CachedCalls:
         submitter, options = self._submitter, key[1].given
         if self._engine.ledger.refusal is not None:
             raise submitter.refusal()
-        known = _Known(self.wrapped(function, options), submitter.named(function, key[1]))
+        known = _Known(self.wrapped(function, options), named(function, key[1]))
         before = self._drop(key)
         is_importable = definition_by_name(function) is not None
         # Most functions that are sent by value are called once, or capture other values each time.
@@ -237,7 +238,7 @@ class CachedCalls:
                 # The digest covers the content of mapped files, so the comparison has to see it too.
                 packed = mapped.copied()(pack)(self._engine, known.function)
                 watch.compare = mapped.copied()(partial(packed.is_same, self._engine))
-            number = self._submitter.define_value(known.wrapped)
+            number = self._submitter.definitions.define_value(known.wrapped)
         except Exception as error:
             # If it cannot be pickled at all, the call reports that.
             raise_if_from_handler(error)
@@ -256,7 +257,7 @@ class CachedCalls:
 
     def _ended_task(self, pickled: bytes) -> Future[Any]:
         """A task that the scheduler ends at once with this value, as for `put`."""
-        number = self._submitter.importable_number(cached)
+        number = self._submitter.definitions.importable_number(cached)
         payload = wire.Payload(wire.PICKLE, pickled, ())
         future = self._submitter.add(number, DEFAULTS, wire.KIND_PYTHON, payload, [], True, wire.IS_VALUE)
         self._engine.push()

@@ -29,7 +29,8 @@ def set_up(submitter: Submitter, initializer: Callable[..., object], initargs: t
             raise TypeError("an initializer runs before all tasks, so a future cannot be its argument")
         payload, attachments = wire.payload(wire.NEUTRAL, given.data, ())
     else:
-        number, submitter.initializer = submitter.define_value(initializer), (initializer, initargs)
+        number = submitter.definitions.define_value(initializer)
+        submitter.initializer = initializer, initargs
         packed = pack(engine, (initargs, {}))
         payload, attachments = wire.payload(wire.PICKLE, packed.data, packed.buffers)
     with engine.outbox.lock:

@@ -20,6 +20,7 @@ from isthmus_bridge import oldest
 from isthmus_bridge.graphs import SETTINGS, Call, container, evaluate, identity, taken, value_of
 
 from .._base.function_names import node_name
+from .._definitions import named
 from .._engine.waiting import Condition
 from .._link.option_sets import OptionSet, with_name
 from .._requests.put import put
@@ -208,7 +209,7 @@ class Run:
             calls = submitter.cached() if given.uses_cache() else submitter
             future = calls.submit(function, args, kwargs, submitter.options(given))
         elif function is not node.function or any(type(one) is Call for one in (*args, *kwargs.values())):
-            options = submitter.named(node.function, options)
+            options = named(node.function, options)
             future = self._submit_listing(evaluate, (Call(function, args, kwargs),), self._settings, options)
         elif isinstance(function, TaskFunction):
             future = submitter.submit_task(function, args, kwargs, options)

@@ -24,6 +24,7 @@ from .._pickling.handles import HandleError
 from .._pickling.packing import pack
 from .._protocol import wire
 from .._submitter import Submitter
+from .._swift_calls import submit_swift
 from .._ties.values import has_handle, submit_tied
 from ..errors import LimitExceeded, NotSerializable
 from ..future import Future
@@ -65,7 +66,7 @@ class Sender:
             self._options = with_name(self._options, f"map({name})" if chunked else name)
             self._called = partial(run_chunk, function) if chunked else function
             try:
-                self._number = submitter.define_value(self._called)
+                self._number = submitter.definitions.define_value(self._called)
             except NotSerializable:
                 if not has_handle(submitter.engine, function):
                     raise
@@ -97,7 +98,9 @@ class Sender:
         submitter, function, pace = self._submitter, self._function, self._pace
         args = tuple(columns) if self._chunked else tuple(column[0] for column in columns)
         if isinstance(function, SwiftFunction):
-            return submitter.submit_swift(function, args, {}, self._options, late=True, chunked=self._chunked)
+            return submit_swift(
+                submitter, function, args, {}, self._options, late=True, chunked=self._chunked
+            )
         call: tuple[Any, Any, Any] = self._called, (args,) if self._chunked else args, {}
         may_split = not pace.fixed and len(columns[0]) > 1
         copies = separated(args) if may_split else args
@@ -132,4 +135,4 @@ class Sender:
         """No further call is sent."""
         number, self._number = self._number, 0
         if number:
-            self._submitter.forget(number)
+            self._submitter.definitions.forget(number)

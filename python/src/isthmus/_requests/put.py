@@ -51,7 +51,7 @@ def put(submitter: Submitter, value: T, options: OptionSet) -> Future[T]:
     if packed.size >= limits.INLINE_BYTES_MAX:
         engine.release_now()
     payload = wire.Payload(wire.PICKLE, packed.data, packed.buffers)
-    number = submitter.importable_number(calls.put)
+    number = submitter.definitions.importable_number(calls.put)
     return submitter.add(number, options, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)
 
 

@@ -79,7 +79,7 @@ class Shelf:
         """Block until the cluster has an item. Returns its future, and the payload that stands for it."""
         engine, submitter = self._submitter.engine, self._submitter
         payload = wire.Payload(item.codec, item.data, [submitter.keep(buffer) for buffer in item.buffers])
-        number = submitter.importable_number(calls.put)
+        number = submitter.definitions.importable_number(calls.put)
         future = submitter.add(number, DEFAULTS, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)
         engine.lead.wait_for(future, None)
         if future.has_failed():

@@ -8,17 +8,20 @@ import secrets
 from collections.abc import Callable
 from concurrent.futures import CancelledError
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from isthmus_bridge import neutral
 
 from .._base.interrupts import raise_if_from_handler
+from .._definitions import named
 from .._engine.engine import Engine
 from .._future_internals import set_limits
 from .._link.option_sets import DEFAULTS
 from .._owner import AnyView, client_and_options, session_of
 from .._protocol import wire
 from .._services.handle import calls_of
+from .._swift_calls import submit_swift
 from .._task import TaskFunction
 from .._ties.functions import find, resolved
 from .._ties.hosts import on_hosted_workers
@@ -234,10 +237,10 @@ def start(
         # The call comes before the task, so that the producer finds its reader.
         calls.add(reader)
         if isinstance(function, SwiftFunction):
-            task = (submit or submitter.submit_swift)(function, (*args, ticket), kwargs, number)
+            task = (submit or partial(submit_swift, submitter))(function, (*args, ticket), kwargs, number)
         else:
             task = (submit or submitter.submit)(
-                produce, (ticket, function, *args), kwargs, submitter.named(function, number)
+                produce, (ticket, function, *args), kwargs, named(function, number)
             )
     except BaseException:
         calls.give_up(reader)

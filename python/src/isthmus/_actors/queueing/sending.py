@@ -73,7 +73,7 @@ class Sender:
         self.has_unsent = True
         # The next step finds the flights that have no task.
         with suppress(StaleNumber, ClusterError):
-            number = self.submitter.importable_number(form.function)
+            number = self.submitter.definitions.importable_number(form.function)
             self.calls.submit_series(number, member.options(form), calls)
         for call, _ in calls:
             if call.waiter is not None:
@@ -150,7 +150,8 @@ class Sender:
             function: SwiftFunction = member.target.function
             number, kind, codec = swift_number(self.engine.outbox, function), wire.KIND_SWIFT, wire.NEUTRAL
         else:
-            number, kind, codec = submitter.importable_number(form.function), wire.KIND_PYTHON, wire.PICKLE
+            number = submitter.definitions.importable_number(form.function)
+            kind, codec = wire.KIND_PYTHON, wire.PICKLE
         if call.envelope:
             data = envelopes.before(call.envelope, codec, data)
         options = member.options(form, is_shared)
