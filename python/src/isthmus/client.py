@@ -340,7 +340,7 @@ class Client(View, Executor):  # type: ignore[misc]
         running ones. A detached client only waits for acceptance, and raises the reason if that fails.
         """
         if not wait:
-            self._engine.limit_patience()
+            self._engine.closing.limit_patience()
         try:
             self._engine.close(wait, cancel_futures)
         except KeyboardInterrupt:
@@ -389,7 +389,7 @@ class Client(View, Executor):  # type: ignore[misc]
             self._engine.interrupt(wait=True)
             return False
         if error is not None and not (isinstance(error, SystemExit) and not error.code):
-            self._engine.limit_patience()
+            self._engine.closing.limit_patience()
         try:
             self.shutdown(wait=True)
         except BaseException as raised:

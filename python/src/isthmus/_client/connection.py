@@ -86,7 +86,7 @@ class Connection:
                 lambda: cluster.stop(
                     warns=not engine.link.has_given_up,
                     # Only an interrupt shortens the engine's patience.
-                    is_patient=lambda: engine.patience == limits.CLOSE_CALLS_SECONDS,
+                    is_patient=lambda: engine.closing.patience == limits.CLOSE_CALLS_SECONDS,
                 )
             )
             engine.shares_files = cluster.shares_files
@@ -199,7 +199,7 @@ class Connection:
             engine.outbox.folder = FolderWatch(self._folder, engine.later)
         self.stale = StaleWatch(engine, shipment, is_embedded=self.cluster is not None)
         process_events.live.add(engine)
-        self._abandon = weakref.finalize(self, engine.abandon)
+        self._abandon = weakref.finalize(self, engine.closing.abandon)
         self._abandon.atexit = False
         engine.start()
         metric_outlet.attach(engine)

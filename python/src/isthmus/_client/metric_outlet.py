@@ -13,7 +13,7 @@ def attach(engine: Engine) -> None:
     """Use this session until it ends. In a task, the executor reports to its worker instead."""
     if engine.blocked is None and "metrics" in engine.ledger.services:
         outlet = partial(_send, engine)
-        engine.last_calls.append(partial(reporter.close, outlet, flushes=True))
+        engine.closing.last_calls.append(partial(reporter.close, outlet, flushes=True))
         engine.when_closed(partial(reporter.close, outlet, flushes=False))
         reporter.open(outlet)
 

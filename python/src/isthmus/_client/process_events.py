@@ -43,7 +43,7 @@ def _finish_at_exit() -> None:
     error = None if is_interactive() else getattr(sys, "last_value", None)
     if error is not None:
         for engine in engines:
-            engine.limit_patience(is_interrupted=isinstance(error, KeyboardInterrupt))
+            engine.closing.limit_patience(is_interrupted=isinstance(error, KeyboardInterrupt))
     try:
         for engine in engines:
             # Only callbacks and other threads can still read results.
@@ -59,7 +59,7 @@ def _finish_at_exit() -> None:
         for engine in engines:
             if engine.ledger.calls is not None:
                 # Its thread logs the puts that are lost.
-                engine.lead.closed.wait(2 * engine.patience)
+                engine.lead.closed.wait(2 * engine.closing.patience)
 
 
 def _forked() -> None:

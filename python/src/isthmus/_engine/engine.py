@@ -20,7 +20,7 @@ from typing import Any
 
 from .._base import limits
 from .._future_owner import Awaited, run_callbacks
-from .._ledger import Ledger, OpenCalls
+from .._ledger import Ledger
 from .._link import authkey
 from .._link.link import Link
 from .._link.outage import Outage, Timeout
@@ -31,7 +31,7 @@ from ..errors import ClusterError, ForkedClientError
 from ..future import Future
 from .blocking import AsyncWait, BlockedTask, Waiters
 from .cancelling import Cancelling
-from .closing_room import ClosingRoom
+from .closing import Closing
 from .hosts import Hosts
 from .lead import Lead, Poller
 from .subtasks import Feed, running_attempt
@@ -73,20 +73,16 @@ class Engine:
         self.is_shut = False
         #: Whether the session belongs to a process from which this one was forked.
         self.is_inherited = False
-        self._closing = False
-        #: How long the end of the session waits for the confirmation of a put or an ack.
-        self.patience = limits.CLOSE_CALLS_SECONDS
-        #: Whether it waits without this limit for puts to a broker that outlives the client.
-        self.waits_for_room = True
         #: Inside a task: tells the scheduler when the task waits for others.
         self.blocked: BlockedTask | None = None
         self._when_closed: list[Callable[[], None]] = []
-        #: Run when a closing client has no tasks left. They may still call services.
-        self.last_calls: list[Callable[[], None]] = []
         self._say_why: Callable[[], str] | None = None
         self._callbacks: deque[Callable[[], object]] = deque()
         self.lead = Lead(self.link, self._leader_stopped, self._cluster_gone)
         self.cancelling = Cancelling(self.link, self.lead, self.hosts, self.push, self._wake_all, self.later)
+        self.closing = Closing(
+            self.link, self.lead, self.hosts, self.cancelling, self.feeds, self.wait_for, self.wake
+        )
         self._closed = self.lead.closed
         self._thread_sleeps = self._napping = False
         self._waker = Waker()
@@ -282,19 +278,12 @@ class Engine:
         poller: Poller | None = None
         nap_poller = select.poll()
         nap_poller.register(self._waker.descriptor, select.POLLIN)
-        room = ClosingRoom(link)
+        closing = self.closing
         while True:
             self._run_callbacks()
-            is_done = self._closing and self._has_no_tasks() and (not self.feeds or ledger.has_failed)
-            while is_done and self.last_calls:
-                self.last_calls.pop()()
-            calls = ledger.calls
-            if is_done and not link.unfetched.fetch_all() and (not calls or self._may_close(calls)):
+            if closing.has_begun and closing.turn(is_embedded=self._say_why is not None):
                 break
-            if self._closing and self.table:
-                room.tend(may_submit=bool(self.feeds))
-                if self.hosts.count and not self.feeds:
-                    self.hosts.end(self.cancelling.cancel_own)
+            calls = ledger.calls
             look = math.inf if self.blocked is None else self.blocked.look()
             if calls is not None:
                 look = min(look, calls.look())
@@ -331,16 +320,6 @@ class Engine:
                 lead.sleep(poller[2], self._waker, min(wait, look))
             self._thread_sleeps = False
 
-    def _may_close(self, calls: OpenCalls) -> bool:
-        # The messages in an embedded cluster end with this client anyway.
-        return calls.may_close(self.patience, self.waits_for_room and self._say_why is None)
-
-    def limit_patience(self, *, is_interrupted: bool = False) -> None:
-        """The program is in a hurry, so the end of the session may give up on puts at a full queue."""
-        self.waits_for_room = False
-        if is_interrupted:
-            self.patience = limits.CANCEL_UNCONNECTED_SECONDS
-
     def _run_callbacks(self) -> None:
         while self._callbacks:
             try:
@@ -360,21 +339,6 @@ class Engine:
         self._callbacks.append(action)
         self.wake()
 
-    def abandon(self) -> None:
-        """Like `close` without waiting, for a client to which no reference is left."""
-        self._closing = True
-        self.wake()
-
-    def feed(self, feeds: list[Feed]) -> None:
-        """Finish abandoned maps in a thread of their own, because the user's iterables may block."""
-
-        def finish() -> None:
-            for feed in feeds:
-                feed.finish()
-            self.wake()
-
-        threading.Thread(target=finish, name="isthmus map", daemon=True).start()
-
     def _fail(self, error: BaseException) -> None:
         """Complete all futures with `error`."""
         with self.ledger.link_lock:
@@ -383,36 +347,15 @@ class Engine:
 
     def close(self, wait: bool, cancel: bool = False) -> None:
         """Accept no more tasks, and end the session when all submitted tasks have ended or were cancelled."""
-        with self.outbox.lock:
-            if self.ledger.refusal is None:
-                self.ledger.refusal = RuntimeError("cannot schedule new futures after shutdown")
+        self.closing.refuse_tasks("shutdown")
         self.is_shut = True
-        feeds = list(self.feeds)
-        if cancel:
-            for feed in feeds:
-                feed.give_up()
-            # A task that an idle slot could start immediately gets the chance to, so wait until the scheduler
-            # has received all tasks. Their workers know which ones have started, and cancel the others.
-            ledger, last = self.ledger, self.ledger.sequence
-            self.wait_for(
-                Condition(lambda: ledger.accepted >= last or not self.table), limits.HAND_OVER_SECONDS
-            )
-            self.cancelling.let_go()
-            self.link.ask_to_cancel()
-        self._closing = True
-        self.wake()
+        feeds = self.closing.begin(cancel)
         thread = self._thread
         if not wait or thread is None or threading.current_thread() is thread:
             if feeds:
-                self.feed(feeds)
+                self.closing.feed(feeds)
             return
-        for feed in feeds:
-            feed.finish()
-        if self.hosts.count:
-            self.wait_for(Condition(lambda: self.hosts.are_alone() or self._is_done()), None)
-            self.wake()
-        self.wait_for(Condition(self._is_done), None)
-        self.wake()
+        self.closing.wait_for_tasks(feeds)
         self._closed.wait()
         thread.join()
         self._thread = None
@@ -422,30 +365,12 @@ class Engine:
         with self.ledger.link_lock:
             self.link.close()
 
-    def _is_done(self) -> bool:
-        return (self._has_no_tasks() and not self.feeds) or self._closed.is_set()
-
-    def _has_no_tasks(self) -> bool:
-        """Whether no task needs this client any more. Those of a detached one only have to be accepted."""
-        ledger = self.ledger
-        return (
-            ledger.has_failed or ledger.has_accepted(ledger.sequence) if ledger.detached else not self.table
-        )
-
     def interrupt(self, wait: bool, after: str = "an interrupt") -> None:
         """Handle Ctrl-C: cancel all tasks, including running ones, except those that outlive this client.
 
         `wait` is for the end of the session only.
         """
-        with self.outbox.lock:
-            if self.ledger.refusal is None:
-                self.ledger.refusal = RuntimeError(f"cannot schedule new futures after {after}")
-        for feed in list(self.feeds):
-            feed.give_up()
-        self.cancelling.cancel_own(list(self.table))
-        self.cancelling.let_go()
-        self.link.unfetched.wanted = "none"
-        self.limit_patience(is_interrupted=True)
+        self.closing.give_up(after)
         # An embedded cluster has to end together with its client.
         self.close(wait=wait or self._say_why is not None)
 

@@ -260,7 +260,7 @@ class Feed:
         if self._source is None:
             self._sender.forget()
         else:
-            self._engine.feed([self])
+            self._engine.closing.feed([self])
 
     def finish(self) -> None:
         """Submit all remaining elements. Memory stays bounded if nobody takes the results."""

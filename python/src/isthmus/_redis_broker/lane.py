@@ -321,8 +321,8 @@ class Lane:
     def _gives_up(self, waited: float) -> bool:
         """Whether the shutdown ends after so many seconds without progress. Warns once of a long wait."""
         engine, now = self._engine, time.monotonic()
-        if not (engine.waits_for_room and self._sender.puts):
-            return waited > min(limits.REDIS_CLOSE_SECONDS, engine.patience)
+        if not (engine.closing.waits_for_room and self._sender.puts):
+            return waited > min(limits.REDIS_CLOSE_SECONDS, engine.closing.patience)
         if self._warn_at is None:
             self._warn_at = now + client_limits.CLOSE_CALLS_SECONDS
         elif now >= self._warn_at:
@@ -395,7 +395,7 @@ class _Registry:
         for lane in lanes:
             if engine is None:
                 # Programs and tasks have waited for their puts by now.
-                lane.key[0].limit_patience()
+                lane.key[0].closing.limit_patience()
             lane.close()
         # One may wait for room, while the others give back what they hold.
         for lane in lanes:
