@@ -4,32 +4,28 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Executor
-from functools import partial
-from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar, cast
 
 from . import _batches, _memory
 from ._base import import_guard as _import_guard
-from ._base.durations import Duration, in_seconds
-from ._base.interrupts import is_interactive, is_interrupt
-from ._base.threaded import ThreadedCall, awaitable, leave_block, request
+from ._base.durations import Duration
+from ._base.threaded import awaitable, request
 from ._client import arguments as _arguments
 from ._client import process_events as _process_events
 from ._client.arguments import Durability
 from ._client.embedded import Cluster, during_start
 from ._client.hosted import check_host
+from ._client.lifetime import ClosableView
 from ._client.view import View
 from ._code.files import Module
 from ._code.nested import tenant_at
 from ._code.report import RestartReport
 from ._code.shipment import shipment_of
 from ._completion import gather
-from ._current import enter, leave, offer
+from ._current import offer
 from ._hyperlink import html_table
 from ._methods import services as _services
 from ._protocol.wire_fields import check_text
-from ._requests import questions as _questions
 from ._transport.addresses import joined
 from ._transport.keys import read_keys
 from .future import Future
@@ -64,7 +60,7 @@ class TaskView(View):
         return TaskView(self.client, self._changed(changes))
 
 
-class Client(View, Executor):  # type: ignore[misc]
+class Client(ClosableView):
     """A `concurrent.futures.Executor` that runs Python callables and Swift functions on a cluster.
 
     Without an address, the client starts an embedded cluster on this machine, which ends with the client. A
@@ -285,15 +281,6 @@ class Client(View, Executor):  # type: ignore[misc]
         """What the accepted tasks of this client survive: "none", "journal" or "redis"."""
         return cast("Durability", self._engine.link.joining.durability)
 
-    def flush(self, timeout: Duration | None = None) -> None:
-        """Wait until the scheduler has accepted all tasks that were submitted so far.
-
-        In a durable session, the tasks are then stored. A refused task has the error in its future; a
-        detached client also raises `TaskRefused` here. Note that `map` submits its calls gradually. Raises
-        `TimeoutError` after `timeout` seconds, and `ClusterError` if the session is lost.
-        """
-        _questions.flush(self._connection.session(), in_seconds(timeout))
-
     def detached(self, name: str | None = None, *, discard_results: bool = False) -> Client:
         """Return a new client whose tasks outlive it, as a batch that `attach(name)` finds later.
 
@@ -332,72 +319,6 @@ class Client(View, Executor):  # type: ignore[misc]
         """
         _batches.forget(self._connection.session(), name)
 
-    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """Accept no more tasks, and end the session (and an embedded cluster) when all tasks have ended.
-
-        If `wait` is true, this returns afterwards. If `cancel_futures` is true, tasks that have not started
-        are cancelled. An interrupt of this wait in a notebook or at a prompt cancels all tasks, including
-        running ones. A detached client only waits for acceptance, and raises the reason if that fails.
-        """
-        if not wait:
-            self._engine.closing.limit_patience()
-        try:
-            self._engine.close(wait, cancel_futures)
-        except KeyboardInterrupt:
-            if is_interactive():
-                self._engine.interrupt(wait=False)
-            raise
-        if wait and self._engine.ledger.detached and not self._engine.is_inherited:
-            if self._engine.ledger.has_failed:
-                self.flush()
-            _questions.raise_if_batch_lacks_task(self._engine)
-
-    def close(self) -> None:
-        """Cancel all unfinished tasks, including running ones, and end the session and an embedded cluster.
-
-        Values that have arrived can still be read. `shutdown` lets the tasks finish instead. The tasks of a
-        detached client go on, so for it this is `shutdown`.
-        """
-        leave(self)
-        if self._engine.ledger.detached or self._engine.is_inherited:
-            self.shutdown()
-        else:
-            self._engine.interrupt(wait=True, after="close")
-
-    def cancel_all(self, *, running: bool = False) -> None:
-        """Cancel all tasks of this client that have not started; with `running`, also those that are running.
-
-        Iterators of `map` end with `CancelledError`. The client can still be used afterwards. Without
-        `running`, a task that may have run and waits for another attempt ends with `TaskLost`.
-        """
-        self._connection.cancel_all(running=running)
-
-    def __enter__(self) -> Self:
-        """Make this the current client, which `isthmus.get_client` returns."""
-        enter(self)
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> Literal[False]:
-        """Shut down and wait. After Ctrl-C, unfinished tasks are cancelled instead.
-
-        The same happens when the asyncio task that contains the `with` block is cancelled.
-        """
-        leave(self)
-        if kind is not None and is_interrupt(kind):
-            self._engine.interrupt(wait=True)
-            return False
-        if error is not None and not (isinstance(error, SystemExit) and not error.code):
-            self._engine.closing.limit_patience()
-        try:
-            self.shutdown(wait=True)
-        except BaseException as raised:
-            if is_interrupt(type(raised)):
-                self._engine.interrupt(wait=True)
-            raise
-        return False
-
     def __reduce__(self) -> Any:
         """Raise `TypeError`, because a connection cannot be pickled."""
         raise TypeError(
@@ -412,11 +333,6 @@ class Client(View, Executor):  # type: ignore[misc]
         title = f"Client {self._engine.session_id:016x}"
         return html_table(title, {name: fact for name, fact in facts.items() if fact})
 
-    @property
-    def is_open(self) -> bool:
-        """Whether the client accepts tasks."""
-        return self._connection.is_open
-
     def __repr__(self) -> str:
         return f"<Client {self._engine.session_id:016x} of {self.address}>"
 
@@ -424,28 +340,6 @@ class Client(View, Executor):  # type: ignore[misc]
     async def open_async(cls: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Like `Client(...)`, without blocking the event loop while it starts a cluster or connects."""
         return await request(cls, *args, **kwargs)
-
-    async def __aenter__(self) -> Self:
-        """Make this the current client, which `isthmus.get_client` returns."""
-        enter(self)
-        return self
-
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> Literal[False]:
-        """Like the end of a `with` block, without blocking the event loop."""
-        leave(self)
-        await leave_block(self, kind, error, trace)
-        return False
-
-    async def shutdown_async(self, *, cancel_futures: bool = False) -> None:
-        """Like `shutdown`, without blocking the event loop. If this is cancelled, the tasks go on."""
-        await ThreadedCall(partial(self.shutdown, cancel_futures=cancel_futures)).result()
-
-    async def close_async(self) -> None:
-        """Like `close`, without blocking the event loop."""
-        leave(self)
-        await ThreadedCall(self.close).result()
 
     async def gather_async(self, futures: Any, timeout: Duration | None = None) -> Any:
         """Like `gather`, without blocking the event loop. If this is cancelled, the tasks go on."""
@@ -456,10 +350,6 @@ class Client(View, Executor):  # type: ignore[misc]
     async def detached_async(self, name: str | None = None, *, discard_results: bool = False) -> Self:
         """Like `detached`, without blocking the event loop."""
         return cast("Self", await request(self.detached, name, discard_results=discard_results))
-
-    async def flush_async(self, timeout: Duration | None = None) -> None:
-        """Like `flush`, without blocking the event loop."""
-        await request(self.flush, timeout)
 
     memory_async = awaitable(memory)
     attach_async = awaitable(attach)
