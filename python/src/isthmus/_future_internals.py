@@ -170,12 +170,6 @@ def comes_back(future: FutureInternals[Any], head: wire.OutcomeHead) -> bool:
     return future._comes_back(head)
 
 
-def sized(future: FutureInternals[Any], size: int) -> FutureInternals[Any]:
-    """The future of a pool's call, which is about to get a task that uses this much credit."""
-    future._size = size
-    return future
-
-
 def is_passed_on(future: FutureInternals[Any]) -> bool:
     """Whether the value was passed to another task."""
     return future.sequence in future._owner.ledger.kept.inputs

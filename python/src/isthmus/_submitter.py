@@ -18,7 +18,7 @@ from ._base.interrupts import raise_if_from_handler
 from ._definitions import Definitions, named
 from ._engine.engine import Engine
 from ._engine.subtasks import running_attempt
-from ._future_internals import set_limits, sized
+from ._future_internals import set_limits
 from ._link.option_sets import OptionSet, option_set
 from ._pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part
 from ._pickling.handles import HandleError
@@ -31,7 +31,7 @@ from ._task_table import set_label
 from ._ties.values import submit_tied
 from ._transport import memory, segments
 from .errors import LimitExceeded
-from .future import Future, failed
+from .future import Future, failed, sized
 from .options import SwiftFunction, TaskOptions
 
 if TYPE_CHECKING:

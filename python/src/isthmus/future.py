@@ -295,6 +295,12 @@ class Future(FutureInternals[T], pickling.Dependency):
         )
 
 
+def sized(future: Future[Any], size: int) -> Future[Any]:
+    """The future of a pool's call, which is about to get a task that uses this much credit."""
+    future._size = size
+    return future
+
+
 def failed(owner: Owner, error: BaseException) -> Future[Any]:
     """A failed future, for a call that could not be submitted."""
     future: Future[Any] = Future(owner, 0)

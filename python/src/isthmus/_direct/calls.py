@@ -10,12 +10,11 @@ from typing import Any, Final
 
 from .._base.limits import FRAME_BYTES
 from .._engine.engine import Engine
-from .._future_internals import sized
 from .._link.option_sets import OptionSet
 from .._protocol import client_records, wire
 from .._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
 from .._task_table import set_label
-from ..future import Future
+from ..future import Future, sized
 from . import limits, records
 from .answers import EPOLL, Answers
 from .line import Callee, Line, Shape
