@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -10,7 +12,7 @@ from importlib import metadata
 
 import pytest
 from kit import wheels
-from kit.cluster import RELEASE, eventually, is_alive
+from kit.cluster import RELEASE, ROOT, eventually, is_alive
 from kit.interpreters import PYTHONS
 from kit.needs import VENV
 from kit.servers import RESOURCES, Server, bare_python, deploy, machine
@@ -116,6 +118,16 @@ def test_arguments_alone_do_not_make_it_an_executor(program, tmp_path):
         stdin=subprocess.DEVNULL, capture_output=True, check=False,
     )  # fmt: skip
     assert said.stdout.startswith("failed")
+
+
+def test_the_manual_names_the_functions_of_libc_that_it_replaces(program):
+    symbols = subprocess.check_output(["nm", "--defined-only", program], text=True)
+    libc = ctypes.CDLL("libc.so.6")
+    replaced = {name for name in re.findall(r"(?m) [TWt] (\w+)$", symbols) if hasattr(libc, name)}
+    page = (ROOT / "docs/reference/swift-client.md").read_text()
+    section = page.partition("### What IsthmusEmbedded replaces")[2].partition("\n#")[0]
+    cells = re.findall(r"(?m)^\| (`[^|]+)\|", section)
+    assert replaced == set(re.findall(r"\w+", " ".join(cells)))
 
 
 def failure(program, folder, variables):
