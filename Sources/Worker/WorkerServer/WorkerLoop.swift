@@ -135,38 +135,46 @@ package final class WorkerLoop {
             if let failure { throw failure }
         }
         executors.askAllToEnd(core, now: now)
-        awaitExecutors()
+        do { try awaitExecutors() } catch {
+            logger.error(
+                "executors are killed before they have ended: the worker cannot wait for them",
+                metadata: ["why": "\(error)"])
+        }
     }
 
     /// Waits for the executors that end by themselves, and kills the others. Tracers and the like send their
     /// last batch in an exit handler, and for a short program with an embedded cluster, that is all that
     /// they have.
-    private func awaitExecutors() {
+    private func awaitExecutors() throws(PosixError) {
         var waiting = executors.livingWithDetached
         for process in waiting where process.closeDeadline == .distantFuture {
             process.kill(because: "its worker ends")
         }
         waiting.removeAll { $0.closeDeadline == .distantFuture }
         executors.flush(poller)
-        // The loop's own poller would also wake for the scheduler and the store.
-        guard var ends = try? Poller() else { return }
-        waiting.removeAll { (try? ends.watch($0.child.descriptors.end, token: Token.end($0))) == nil }
-        for process in waiting where !process.isClosed {
-            try? ends.watch(process.child.descriptors.socket, token: Token.socket(process))
+        for process in waiting {
+            try executors.ends.watch(process.child.descriptors.end, token: Token.end(process))
+            if process.isClosed { continue }
+            try executors.ends.watch(process.child.descriptors.socket, token: Token.socket(process))
         }
         while !waiting.isEmpty, !OrderlyEnd.isGivenUp {
             let deadline = waiting.reduce(now + Limits.exitLookInterval) { min($0, $1.closeDeadline) }
-            guard let ready = try? ends.wait(until: deadline, now: now) else { return }
+            let ready = try executors.ends.wait(until: deadline, now: now)
             now = MonotonicClock.now
             for event in ready {
-                guard let process = executors.process(of: event.token) else { continue }
+                guard let process = executors.process(of: event.token), process.status == nil else {
+                    continue
+                }
+                let wasClosed = process.isClosed
                 if Token.isEnd(event.token) {
                     _ = executors.reap(process, poller, now: now) { absorbRecords(of: process) }
                 } else {
                     executors.read(process, poller, now: now) { absorbRecords(of: process) }
                 }
-                if process.isClosed { try? ends.unwatch(process.child.descriptors.socket) }
-                if process.status != nil { try? ends.unwatch(process.child.descriptors.end) }
+                if process.isClosed, !wasClosed {
+                    try executors.ends.unwatch(process.child.descriptors.socket)
+                }
+                if process.status != nil { try executors.ends.unwatch(process.child.descriptors.end) }
             }
             waiting.removeAll { $0.status != nil }
             for process in waiting where process.closeDeadline <= now { executors.killOverdue(process) }

@@ -29,6 +29,9 @@ final class ExecutorPool {
     /// outlives the process, because the worker may begin a session while all of them are being replaced.
     private(set) var offers: [ExecutorKind: [Field]] = [:]
     private(set) var memoryAt = Instant.distantFuture
+    /// Watches only the executors, when the worker ends; the loop's poller would also wake for the scheduler
+    /// and the store. It is made at the start, because no descriptor may be left at the end.
+    var ends: Poller
     private let configuration: WorkerConfiguration
     private let logger: Logger
     private unowned let simulation: (any WorkerSimulation)?
@@ -48,6 +51,9 @@ final class ExecutorPool {
         self.simulation = simulation
         (self.configuration, self.logger) = (configuration, logger)
         try OrderlyEnd.timeout()
+        do { ends = try Poller(isSimulated: simulation != nil) } catch {
+            throw WorkerError("The worker cannot wait for its executors: \(error)")
+        }
         access = try ExecutorAccess(configuration)
         leftovers = configuration.adoptsOrphans ? Leftovers(logger: logger) : nil
         if configuration.executorMemoryMax != nil { memoryAt = .origin }

@@ -37,7 +37,10 @@ package enum OrderlyEnd {
     static var isGivenUp: Bool { givenUp.load(ordering: .relaxed) }
 
     /// How long a worker waits for such an executor.
-    package static var patience: Interval { ((try? timeout()) ?? Limits.exitTimeout) + Limits.exitOvertime }
+    package static var patience: Interval {
+        // A worker does not start with a bad value: `ExecutorPool` has thrown this error then.
+        ((try? timeout()) ?? Limits.exitTimeout) + Limits.exitOvertime
+    }
 
     @discardableResult static func timeout() throws(WorkerError) -> Interval {
         guard let text = environmentVariable(variable), !text.isEmpty else { return Limits.exitTimeout }
