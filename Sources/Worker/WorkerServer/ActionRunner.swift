@@ -137,6 +137,11 @@ extension WorkerLoop {
                 parts.append((.traceback, Array(stack.utf8)))
             }
         }
+        if reason == .executorCrashed {
+            let code: OutcomeCode =
+                process?.isKilledFromOutside == true ? .executorKilledFromOutside : .executorDied
+            parts.append(code.part)
+        }
         let startError = executor.flatMap { executors.startErrors[$0] }
         let detail =
             detail ?? configuration.describe(status, reason, attempt, process, startError: startError)

@@ -6,7 +6,7 @@ import pickle
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import CancelledError, process
 from dataclasses import dataclass, replace
-from typing import Any, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 from isthmus_bridge.runtime.guests import WARNING, warn_once
 
@@ -20,6 +20,22 @@ from ._protocol import wire
 Limits = tuple[float | None, float | None]
 
 Choice = Literal["only option", "requested", "by kind", "fastest", "exploration", "fallback", "next best"]
+
+# The codes that this client reads. They tell apart outcomes that have the same reason.
+ACTOR_ENDED_BEFORE_CALL: Final = "actor_ended_before_call"
+ACTOR_ENDED_DURING_CALL: Final = "actor_ended_during_call"
+ACTOR_NAME_TAKEN: Final = "actor_name_taken"
+EXECUTOR_KILLED_FROM_OUTSIDE: Final = "executor_killed_from_outside"
+PACKAGES_NOT_INSTALLED: Final = "packages_not_installed"
+ACTOR_ENDED: Final = (ACTOR_ENDED_BEFORE_CALL, ACTOR_ENDED_DURING_CALL)
+#: Nobody sends this one: a worker that cannot install packages knows no codes either.
+_WORKER_TOO_OLD: Final = "worker_too_old_for_packages"
+#: Only outcomes with these reasons have codes that this client reads.
+_REASONS_WITH_CODES: Final = frozenset(
+    map(wire.REASONS.index, ("dependencyFailed", "executorCrashed", "initializerFailed", "malformed"))
+)
+#: The attribute in which a `TaskRefused` keeps the code of its outcome.
+_CODE: Final = "_outcome_code"
 
 
 @dataclass(frozen=True)
@@ -83,6 +99,13 @@ class RawOutcome(NamedTuple):
     attachments: Sequence[wire.Bytes]
 
 
+@dataclass(frozen=True)
+class _CodedHead(wire.OutcomeHead):
+    """The head of an outcome with its summary, which is decoded only if somebody asks for the code."""
+
+    summary: wire.Payload | None = None
+
+
 class Details(NamedTuple):
     """The part of a raw outcome that is kept after its value has been read."""
 
@@ -125,12 +148,54 @@ def decode(raw: RawOutcome) -> tuple[Details, list[tuple[int, wire.Payload]]]:
     """Decode the head, the output and the parts."""
     head, offset = wire.decode_outcome_head(raw.body, 0)
     parts = wire.decode_parts(raw.body, offset, head.parts, raw.attachments)
+    if head.reason in _REASONS_WITH_CODES:
+        head = _CodedHead(**vars(head), summary=_part(parts, wire.PART_SUMMARY))
     output = Output(
         stdout=_text(parts, wire.PART_STDOUT),
         stderr=_text(parts, wire.PART_STDERR),
         log=_text(parts, wire.PART_LOG),
     )
     return Details(head, output), parts
+
+
+def head_of(raw: RawOutcome) -> wire.OutcomeHead:
+    """The head of an outcome, for `code_of`. The parts are decoded only if they may have a code."""
+    head, _ = wire.decode_outcome_head(raw.body, 0)
+    return decode(raw)[0].head if head.reason in _REASONS_WITH_CODES else head
+
+
+def code_of(head: wire.OutcomeHead) -> str:
+    """The code of an outcome whose head is from `decode` or `head_of`; empty if it has none."""
+    code = _facts_in(head.summary).get("code") if isinstance(head, _CodedHead) else None
+    return _code_by_released_wording(head) if code is None else str(code)
+
+
+def _code_by_released_wording(head: wire.OutcomeHead) -> str:
+    """Schedulers and workers of earlier releases send no code, and stored outcomes may have none."""
+    reason, detail = wire.REASONS[head.reason], head.detail
+    if reason == "dependencyFailed":
+        task, _, why = detail.partition(" was not run: ")
+        if why.startswith("the actor "):
+            return ACTOR_ENDED_DURING_CALL if " may have begun" in task else ACTOR_ENDED_BEFORE_CALL
+    elif reason == "executorCrashed" and "(SIGKILL" in detail:
+        return EXECUTOR_KILLED_FROM_OUTSIDE
+    elif reason == "initializerFailed" and detail.endswith("'packages_need_a_newer_worker'"):
+        return _WORKER_TOO_OLD
+    elif reason == "initializerFailed" and detail.startswith("the packages"):
+        return PACKAGES_NOT_INSTALLED
+    elif reason == "malformed" and "exists already" in detail:
+        return ACTOR_NAME_TAKEN
+    return ""
+
+
+def is_name_taken(error: errors.TaskRefused) -> bool:
+    """Whether this error of a future says that another actor has the name."""
+    return getattr(error, _CODE, "") == ACTOR_NAME_TAKEN
+
+
+def is_of_packages(head: wire.OutcomeHead) -> bool:
+    """Whether a worker could not install the client's packages, as opposed to running its initializer."""
+    return code_of(head) in (PACKAGES_NOT_INSTALLED, _WORKER_TOO_OLD)
 
 
 def status(raw: RawOutcome) -> int:
@@ -233,7 +298,7 @@ def _exception(
         return CancelledError(head.detail) if head.detail else CancelledError()
     traceback = _text(parts, wire.PART_TRACEBACK)
     if reason == "initializerFailed":
-        made: BaseException = errors.InitializerFailed(initializer_words(head.detail))
+        made: BaseException = errors.InitializerFailed(initializer_words(head))
         made.__cause__ = _rebuilt(payload)
     elif status == "exception" and reason in _NOT_LOADABLE and head.detail:
         cause = _raised(head, payload, parts, traceback)
@@ -257,9 +322,18 @@ def _exception(
         if head.detail and head.detail != str(made):
             traceback = f"{traceback}\n{head.detail}" if traceback else head.detail
     else:
-        made = _by_reason(status, reason)(head.detail or _words(head, task_id, limits))
+        made = _without_exception(head, task_id, limits)
     if traceback and made.__cause__ is None:
         made.__cause__ = remote_traceback(traceback)
+    return made
+
+
+def _without_exception(head: wire.OutcomeHead, task_id: str, limits: Limits | None) -> Exception:
+    """The error for a task that has raised nothing."""
+    kind = _by_reason(wire.STATUSES[head.status], wire.REASONS[head.reason])
+    made = kind(head.detail or _words(head, task_id, limits))
+    if isinstance(made, errors.TaskRefused) and (code := code_of(head)):
+        setattr(made, _CODE, code)
     return made
 
 
@@ -277,13 +351,12 @@ def _allowed(seconds: float | None) -> str:
     return f" of {seconds:g} s" if seconds is not None else ""
 
 
-def initializer_words(detail: str) -> str:
-    """The message for a failed initializer. An executor sends a complete sentence, the scheduler does not."""
-    if detail.endswith("'packages_need_a_newer_worker'"):
+def initializer_words(head: wire.OutcomeHead) -> str:
+    """The message for a failed initializer."""
+    detail = head.detail
+    if code_of(head) == _WORKER_TOO_OLD:
         return f"the packages cannot be installed by a worker of an earlier release: upgrade it ({detail})"
-    if detail.startswith(("the initializer", "the packages", "no executor")):
-        return detail
-    return f"the initializer failed: {detail or 'no details'}"
+    return detail or "the initializer failed: no details"
 
 
 def remote_traceback(text: str) -> Exception:
@@ -357,21 +430,26 @@ def _dependency_failed(
     """The error if the first failed task raised no exception but was lost, refused, timed out or similar."""
     if wire.STATUSES[head.status] == "cancelled":
         return CancelledError(head.detail)
-    is_of_actor = head.detail.partition(" was not run: ")[2].startswith("the actor ")
-    made = (errors.ActorEnded if is_of_actor else errors.DependencyFailed)(head.detail)
+    made = (errors.ActorEnded if code_of(head) in ACTOR_ENDED else errors.DependencyFailed)(head.detail)
     facts = _facts(parts)
     status, reason = facts.get("status", -1), facts.get("reason", -1)
     if status in range(len(wire.STATUSES)) and reason in range(len(wire.REASONS)):
         detail = str(facts.get("detail") or head.detail)
         first = replace(head, status=status, reason=reason, detail=detail)
+        if isinstance(first, _CodedHead):
+            # The code is about the dependent task.
+            first = replace(first, summary=None)
         made.__cause__ = _exception(first, payload, parts, str(facts.get("task", "")), None)
     return made
 
 
 def _facts(parts: list[tuple[int, wire.Payload]]) -> dict[Any, Any]:
     """The summary of an exception, as written by an executor or the scheduler."""
-    payload = _part(parts, wire.PART_SUMMARY)
-    facts = value_of(payload) if payload is not None else {}
+    return _facts_in(_part(parts, wire.PART_SUMMARY))
+
+
+def _facts_in(summary: wire.Payload | None) -> dict[Any, Any]:
+    facts = value_of(summary) if summary is not None else {}
     return facts if isinstance(facts, dict) else {}
 
 

@@ -21,6 +21,7 @@ extension IsthmusError: CustomStringConvertible {
         case .limit(let text): text
         case .argumentNotEncodable(let path, let problem):
             "\(path.isEmpty ? "an argument" : path) cannot be sent: \(problem)"
+        case .resultNotDecodable(let task) where task.isOfHandle: task.detail
         case .resultNotDecodable(let task): task.told("ended with a value that cannot be read here")
         case .invalidFunction(let text): text
         case .invalidOptions(let text): text

@@ -157,4 +157,8 @@ public struct TaskFailure: Sendable, Hashable {
     /// Where its Python code was when its timeout passed or its executor crashed; empty otherwise.
     public internal(set) var stack = ""
     var isOfFullPool = false
+    /// Whether it is a call that may have begun before its actor ended.
+    var mayHaveBegun = false
+    /// Whether the task is a request to an interpreter, whose id and function mean nothing to the user.
+    var isOfHandle = false
 }

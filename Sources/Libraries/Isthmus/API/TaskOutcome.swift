@@ -146,6 +146,7 @@ struct ReceivedOutcome: Sendable {
     func error(of entry: TaskEntry) -> IsthmusError? {
         if head.status == .value { return nil }
         var failure = failure(of: entry, detail: detail.isEmpty ? describe(of: entry) : detail)
+        if head.reason == .dependencyFailed { failure.mayHaveBegun = code == .actorEndedDuringCall }
         if [.executionTimeout, .executorCrashed].contains(head.reason) { failure.stack = text(.traceback) }
         return error(
             head.status, head.reason, failure,
@@ -207,6 +208,8 @@ struct ReceivedOutcome: Sendable {
         }
         return try? NeutralValue(viewing: part.bytes)
     }
+
+    var code: OutcomeCode? { OutcomeCode(head.reason, summary: summary, detail: detail, task: task) }
 
     private func exception(_ failure: TaskFailure, isSwift: Bool) -> IsthmusError {
         exception(summary, text(.traceback), failure, isSwift: isSwift)

@@ -176,12 +176,12 @@ extension ReceivedOutcome {
         return (try? NeutralValue(viewing: part.bytes))?["task"]?.string
     }
 
-    /// For a call of an actor that has ended. All releases of the scheduler use these words.
-    fileprivate var mayHaveBegun: Bool { detail.hasPrefix("task \(head.attempt.task) may have begun") }
+    /// For a call of an actor that has ended.
+    fileprivate var mayHaveBegun: Bool { code == .actorEndedDuringCall }
 
     /// False if the worker was lost, or somebody else has killed the executor.
     fileprivate var mayBeCauseOfLoss: Bool {
-        head.reason == .memoryLimit || head.reason == .executorCrashed && !detail.contains("(SIGKILL")
+        head.reason == .memoryLimit || head.reason == .executorCrashed && code != .executorKilledFromOutside
     }
 
     /// The same task as one whose value cannot be read.

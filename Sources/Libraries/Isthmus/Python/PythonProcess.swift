@@ -189,8 +189,7 @@ final class PythonProcess: Sendable {
         case .dependencyFailed(let failure, let cause)? where cause.taskFailure?.task == id:
             // `end` says that a call has not begun, so that it may be made again in another process.
             let end = ended("\(cause)")
-            let mayHaveBegun = failure.detail.hasPrefix("task \(failure.task) may have begun")
-            return mayHaveBegun && end != .closed ? IsthmusError.lost(failure) : end
+            return failure.mayHaveBegun && end != .closed ? IsthmusError.lost(failure) : end
         case .executorCrashed?, .memoryLimit?, .workerLost?: ended("\(error)")
         case .python(let exception)? where exception.task.detail.isEmpty: break
         // The task may not have run. Releasing twice does no harm.

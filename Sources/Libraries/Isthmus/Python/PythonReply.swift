@@ -45,7 +45,10 @@ struct PythonReply: Sendable {
         do throws(NeutralError) {
             return try content.decoded(as: Value.self)
         } catch {
-            throw outcome.unreadable("The value does not fit: \(error)", Value.self, entry)
+            let detail = "the Python value does not fit the type \(Value.self): \(error)"
+            var failure = outcome.failure(of: entry, detail: detail)
+            failure.isOfHandle = true
+            throw .resultNotDecodable(failure)
         }
     }
 }

@@ -127,7 +127,8 @@ final class AttemptEnds: Part {
             ranMicroseconds: head.ranMicroseconds, valueBytes: UInt32(clamping: valueBytes),
             isHeld: isHeld && head.status == .value,
             argumentBytes: tasks.holds(task) ? Int(tasks[task].submissionBytes) : 0,
-            lacksMemory: head.reason == .memoryLimit && Self.saysNotRun(StoredRecord(record, of: frame)))
+            lacksMemory: head.reason == .memoryLimit
+                && StoredRecord(record, of: frame).outcomeCode() == .noMemoryForArguments)
         let ended = EndedAttempt(
             report: report, head: head, outcome: StoredRecord(record, of: frame), hasOutput: hasOutput,
             isInside: worker == nil)
@@ -394,11 +395,6 @@ final class AttemptEnds: Part {
     @inline(never) private func requirement(avoidingWorkerOf ended: EndedAttempt) -> RequirementID? {
         guard let cause = Self.lack(of: ended) else { return nil }
         return catalog.requirement(avoidingWorkerOf: ended.report, lacking: cause)
-    }
-
-    /// These are the words of `AttemptValues` in all releases. Those about an executor begin otherwise.
-    private static func saysNotRun(_ outcome: StoredRecord) -> Bool {
-        outcome.detail().hasPrefix("Worker ") && outcome.detail().hasSuffix("or send less.")
     }
 
     private static func lack(of ended: EndedAttempt) -> String? {

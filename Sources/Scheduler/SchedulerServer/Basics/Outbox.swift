@@ -194,7 +194,7 @@ final class Outbox: Part {
             MadeOutcome(
                 status: .refused, reason: refusal.reason, attempt: 0, worker: SessionID(0), detail: detail),
             at: now)
-        client.link.write(.refused, refusal.reason, of: id, detail, cause: refusal.cause)
+        client.link.write(.refused, refusal.reason, of: id, detail, cause: refusal.cause, code: refusal.code)
     }
 
     /// Answers the request for a value that is not available.

@@ -92,17 +92,18 @@ extension OutgoingLink {
     /// Sends an outcome that no attempt has led to.
     func write(
         _ status: OutcomeStatus, _ reason: OutcomeReason, of task: TaskID, _ detail: String,
-        cause: FirstCause? = nil
+        cause: FirstCause? = nil, code: OutcomeCode? = nil
     ) {
+        let summary = OutcomeCode.summary(code, cause: cause, exception: nil)
         beginRecord(.outcome)
         writer.outcomeHead(
             OutcomeHead(
                 attempt: AttemptID(task: task, number: 0), status: status, reason: reason,
-                parts: cause == nil ? 0 : 1, worker: SessionID(0), detailCount: detail.utf8.count))
+                parts: summary == nil ? 0 : 1, worker: SessionID(0), detailCount: detail.utf8.count))
         writer.text(detail)
-        if let cause {
+        if let summary {
             writer.outcomePartHead(.exceptionSummary)
-            appendPayload(.neutral, cause.summary(adding: nil))
+            appendPayload(.neutral, summary)
         }
         endRecord()
     }
@@ -118,13 +119,15 @@ extension OutgoingLink {
         entry.complete(&head)
         // The exception and its traceback. Empty if the first failure was not an exception.
         let exception = entry.outcome?.parts { $0 == .value || $0 == .traceback } ?? []
-        head.parts = exception.count + (made.firstCause == nil ? 0 : 1)
+        let summary = OutcomeCode.summary(
+            made.code, cause: made.firstCause, exception: entry.outcome?.exceptionSummary())
+        head.parts = exception.count + (summary == nil ? 0 : 1)
         writer.outcomeHead(head)
         writer.text(made.detail)
         if let outcome = entry.outcome { append(exception, of: outcome) }
-        if let first = made.firstCause {
+        if let summary {
             writer.outcomePartHead(.exceptionSummary)
-            appendPayload(.neutral, first.summary(adding: entry.outcome?.exceptionSummary()))
+            appendPayload(.neutral, summary)
         }
         endRecord()
     }

@@ -8,6 +8,7 @@ struct SubmitRefusal: Error, Hashable, Sendable {
     let message: String
     /// Why a dependency was refused, if that is the reason.
     var cause: FirstCause?
+    var code: OutcomeCode?
 }
 
 extension SubmitRefusal {

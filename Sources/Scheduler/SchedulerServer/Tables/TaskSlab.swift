@@ -45,6 +45,7 @@ struct MadeOutcome {
     var detail: String
     /// If a dependency failed, the first failure in the chain.
     var firstCause: FirstCause?
+    var code: OutcomeCode?
 }
 
 /// What the server stores for each task, in addition to the core. There may be a million tasks, so every

@@ -26,9 +26,11 @@ final class ActorDirectory: Part {
                 message: "a command is a process of its own; leave out the option concurrency")
         }
         guard let name = sharing.actor, !name.isEmpty, !actors(named: name).isEmpty else { return }
+        // Released clients look for the words "exists already".
         throw SubmitRefusal(
             reason: .malformed,
-            message: "an actor named \(name) exists already; use it, kill it, or choose another name")
+            message: "an actor named \(name) exists already; use it, kill it, or choose another name",
+            code: .actorNameTaken)
     }
 
     /// Call it for each new task once the core shares executors.
@@ -120,13 +122,13 @@ final class ActorDirectory: Part {
 
     /// Why the core has ended an actor or a call of one; nil if that has nothing to do with the actor.
     func describe(actorOf entry: TaskEntry, _ reason: OutcomeReason, cause: TaskHandle?)
-        -> (detail: String, cause: FirstCause?)?
+        -> (detail: String, cause: FirstCause?, code: OutcomeCode?)?
     {
         if let actor = service.entries[entry.id] {
             guard reason == .workerLost || reason == .notIdempotent else { return nil }
             return (
                 "the worker of the actor \(entry.id) (\(actor.type)) was lost, and it had no restart left; "
-                    + "allow some with the option restarts", nil
+                    + "allow some with the option restarts", nil, nil
             )
         }
         guard let id = peers.client(entry.client)?.options.usable(entry.options).sharing.callee else {
@@ -136,14 +138,14 @@ final class ActorDirectory: Part {
             return (
                 "task \(entry.id) was refused: it is a call of the actor \(id), which runs one call at "
                     + "a time and is waiting for this one, directly or through other actors; make one of "
-                    + "the methods asynchronous, or pass the future on instead of waiting for it", nil
+                    + "the methods asynchronous, or pass the future on instead of waiting for it", nil, nil
             )
         }
         if reason == .notIdempotent {
             return (
                 "task \(entry.id), a call of the actor \(id), may have run when the actor's process, its "
                     + "worker or the scheduler was lost, so it is not repeated; check the actor's state, or "
-                    + "allow repeats", nil
+                    + "allow repeats", nil, nil
             )
         }
         guard reason == .dependencyFailed, cause.map({ tasks.holds($0) && tasks[$0].id == id }) ?? true else {
@@ -166,11 +168,13 @@ final class ActorDirectory: Part {
             case .refused: "was refused: \(first.message)"
             default: "has ended: \(first.message)"
             }
-        // Clients look for these words, and released ones for those from "was not run" on.
-        let begun =
-            core.task(entry.id).map { core.mayHaveBegun($0) } == true
-            ? " may have begun, but the rest of it" : ""
-        return ("task \(entry.id)\(begun) was not run: the actor \(id) \(how)", own)
+        let mayHaveBegun = core.task(entry.id).map { core.mayHaveBegun($0) } == true
+        // Released clients know no codes, and look for these words.
+        let begun = mayHaveBegun ? " may have begun, but the rest of it" : ""
+        return (
+            "task \(entry.id)\(begun) was not run: the actor \(id) \(how)", own,
+            mayHaveBegun ? .actorEndedDuringCall : .actorEndedBeforeCall
+        )
     }
 
     func describe(waitForActor host: TaskHandle?) -> String {

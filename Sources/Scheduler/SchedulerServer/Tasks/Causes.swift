@@ -34,24 +34,15 @@ struct FirstCause: Hashable {
         }
     }
 
-    /// An exception summary that also names the failed task, as neutral bytes. It is sent to the client
-    /// together with the exception.
-    /// - Parameter summary: the executor's summary of the exception, if there is one.
-    func summary(adding summary: NeutralValue?) -> [UInt8] {
-        var pairs: [NeutralPair] = []
-        if case .map(let known)? = summary { pairs = known }
-        pairs.append(NeutralPair(.string("detail"), .string(message)))
-        pairs.append(NeutralPair(.string("task"), .string("\(task)")))
-        pairs.append(NeutralPair(.string("function"), .string(function)))
-        pairs.append(NeutralPair(.string("status"), .int(Int64(status.rawValue))))
-        pairs.append(NeutralPair(.string("reason"), .int(Int64(reason.rawValue))))
-        var writer = ByteWriter()
-        do throws(NeutralError) {
-            try writer.neutral(.map(pairs))
-        } catch {
-            preconditionFailure("a map that was read cannot be written: \(error)")
-        }
-        return writer.bytes
+    /// What the summary of a dependent task's outcome says about this failure.
+    var facts: [NeutralPair] {
+        [
+            NeutralPair(.string("detail"), .string(message)),
+            NeutralPair(.string("task"), .string("\(task)")),
+            NeutralPair(.string("function"), .string(function)),
+            NeutralPair(.string("status"), .int(Int64(status.rawValue))),
+            NeutralPair(.string("reason"), .int(Int64(reason.rawValue))),
+        ]
     }
 }
 
@@ -154,7 +145,9 @@ final class Causes: Part {
             return entry.attempt == 0
                 ? "\(task) was not started before \(deadline); allow it more time, or add workers"
                 : "\(task) had not ended when \(deadline) passed\(place); allow it more time, or add workers"
-        case .none, .initializerFailed, .notSerializable, .limitExceeded, .unknownOption, .unservable,
+        case .initializerFailed:
+            return "the initializer failed for \(task)\(place)"
+        case .none, .notSerializable, .limitExceeded, .unknownOption, .unservable,
             .functionNotLoadable, .malformed, .argumentsNotLoadable, .valueLost:
             return "\(task) ended as \(status)\(place)"
         }

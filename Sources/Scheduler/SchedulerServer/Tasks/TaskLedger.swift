@@ -197,9 +197,10 @@ final class TaskLedger: Part {
         telemetry.history.keepEndedName(of: task)
         let detail: String
         var first: FirstCause?
+        var code: OutcomeCode?
         var payload: StoredRecord?
         if core.sharesExecutors, let told = actors.describe(actorOf: entry, reason, cause: cause) {
-            (detail, first) = told
+            (detail, first, code) = told
             if let cause, first?.status == .exception { payload = tasks[cause].outcome }
         } else if reason == .valueLost, let cause {
             detail = "task \(entry.id) was not run: \(causes.describeLoss(of: cause))"
@@ -222,7 +223,7 @@ final class TaskLedger: Part {
         let outcome = MadeOutcome(
             status: status, reason: reason, attempt: entry.attempt,
             worker: peers.worker(entry.worker)?.about.session ?? SessionID(0), detail: detail,
-            firstCause: first)
+            firstCause: first, code: code)
         tasks.make(outcome, payload: payload, for: task)
         if let watchedName { telemetry.feed?.concluded(entry.id, named: watchedName, outcome, at: now) }
         if status == .lost, reason != .clientRequest {

@@ -47,6 +47,8 @@ final class ExecutorProcess {
     var cutOff: String?
     /// Why the worker killed it. This becomes part of the error of the running task.
     var killed: String?
+    /// Whether it has ended by a SIGKILL that came neither from its worker nor from its own runtime.
+    private(set) var isKilledFromOutside = false
     /// The debuggers that hold it up, by their numbers.
     var debuggers: [UInt64: DebugMessage] = [:]
     let startedAt: Instant
@@ -114,7 +116,10 @@ final class ExecutorProcess {
 
     /// Explains an end that the worker did not cause and that the exit status does not explain.
     func explainEnd() {
-        guard killed == nil, failure == nil, status == .signal(9) else { return }
+        guard killed == nil, status == .signal(9) else { return }
+        isKilledFromOutside = !hasLostSocket
+        guard failure == nil else { return }
+        // Released clients know no codes, and look for "(SIGKILL".
         killed =
             hasLostSocket
             ? "it could not reach its worker any more: a task had closed or replaced its descriptor 3"

@@ -119,10 +119,12 @@ package final class AttemptValues {
     }
 
     private func reportShortOfMemory(_ attempt: AttemptID, bytes: Int) {
+        // Released schedulers know no codes, and look for the first word and the last three.
         link.conclude(
             attempt, .lost, .memoryLimit,
             "Worker \(worker) has no memory for \(bytes) bytes of the arguments of attempt "
-                + "\(attempt), so it was not run; give the worker more (ulimit -v, cgroup), or send less.")
+                + "\(attempt), so it was not run; give the worker more (ulimit -v, cgroup), or send less.",
+            parts: [OutcomeCode.noMemoryForArguments.part])
     }
 
     // MARK: Waiting for the store

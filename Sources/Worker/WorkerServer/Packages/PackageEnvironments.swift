@@ -120,7 +120,8 @@ final class PackageEnvironments {
         switch environment.state {
         case .ready: return .granted
         case .failed(let words, let until) where now < until:
-            link.conclude(order.id, .lost, .initializerFailed, words)
+            link.conclude(
+                order.id, .lost, .initializerFailed, words, parts: [OutcomeCode.packagesNotInstalled.part])
             return .refused
         case .unbuilt, .building, .failed:
             guard !isDraining else {
@@ -221,7 +222,7 @@ final class PackageEnvironments {
     private func fail(_ environment: Environment, _ printed: String, now: Instant) {
         let why = printed.withoutSecrets
         logger.warning("packages cannot be installed", metadata: ["why": "\(why)"])
-        // By their beginning, the scheduler knows to try another worker, and a Python client to go on.
+        // Released Python clients know no codes, and go on if the detail begins with "the packages".
         let words =
             "the packages cannot be installed on worker \(configuration.name) "
             + "(host \(hostName())): \(why)"

@@ -58,7 +58,9 @@ struct OutOfStock: LocalizedError, Equatable {
         #expect(refusal.hasPrefix("argument 2, [1] cannot be sent: OutOfStock is not Encodable"))
         #expect(await failureText { try await show(a: 1, a: 2) }.contains("twice"))
         #expect(await failureText { _ = try await show.value(as: Int.self) }.contains("function"))
-        #expect(await failureText { _ = try await show().value(as: Int.self) }.contains("does not fit"))
+        let misfit = await failureText { _ = try await show().value(as: Int.self) }
+        #expect(misfit.hasPrefix("the Python value does not fit the type Int: "))
+        #expect(!misfit.contains("isthmus_bridge"))
     }
 
     @Test func `Values are built from hints, and handles are left alone`() async throws {

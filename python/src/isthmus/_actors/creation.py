@@ -14,6 +14,7 @@ from typing import Any, Final
 from isthmus_bridge import actors
 
 from .._engine.engine import Engine
+from .._outcomes import is_name_taken
 from .._owner import engine_of
 from .._services.handle import calls_of, check_integer, check_name
 from .._task import TaskFunction
@@ -180,11 +181,7 @@ class Recipe:
             held_up.watch(self._client, host)
         if owner is not self._client or self._settings.name is not None:
             # Calls of another session must not arrive before it.
-            try:
-                owner.flush()
-            except TaskRefused as error:
-                if not _is_name_taken(error):
-                    raise
+            owner.flush()
         return host
 
     def _has_lost_name(self, host: Future[Any], name: str) -> bool:
@@ -193,13 +190,9 @@ class Recipe:
         if found is not None and found.id == host.task_id:
             return False
         error = None if host.cancelled() else host.exception()
-        if isinstance(error, TaskRefused) and not _is_name_taken(error):
+        if isinstance(error, TaskRefused) and not is_name_taken(error):
             raise error
         return isinstance(error, TaskRefused)
-
-
-def _is_name_taken(error: TaskRefused) -> bool:
-    return "exists already" in str(error)
 
 
 def _companion(client: Any) -> Any:
@@ -211,5 +204,5 @@ def _companion(client: Any) -> Any:
             name = f"actors-{engine.session_id:016x}"
             companion = _companions[engine] = client.detached(name, discard_results=True)
             own = engine_of(companion)
-            engine.last_calls.append(lambda: own.close(wait=not own.ledger.has_failed))
+            engine.closing.last_calls.append(lambda: own.close(wait=not own.ledger.has_failed))
     return companion

@@ -14,6 +14,7 @@ from typing import Final
 
 from .._base import limits
 from .._ledger import Ledger
+from .._outcomes import ACTOR_NAME_TAKEN, code_of
 from .._protocol import wire
 from .._protocol.session import Session
 from .._transport.addresses import is_own_cluster
@@ -173,6 +174,9 @@ class Joining:
         """The scheduler has refused a task."""
         if self.history is not None:
             self.history.refused.add(head.sequence)
+        if code_of(head) == ACTOR_NAME_TAKEN:
+            # Whoever makes a named actor looks at its future, and takes the other actor or raises.
+            return
         ledger = self._ledger
         # A task that was accepted stays in the batch, even if no worker can run it later.
         if ledger.detached and not ledger.lacking_task and head.sequence > ledger.accepted:

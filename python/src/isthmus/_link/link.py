@@ -16,10 +16,11 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
 from .._base import limits
-from .._ledger import Callbacks, Ledger
-from .._outcomes import RawOutcome, initializer_words
-from .._protocol import wire
+from .._ledger import Ledger
+from .._outcomes import RawOutcome, head_of, initializer_words, is_of_packages
+from .._protocol import client_records, wire
 from .._protocol.session import Session
+from .._task_table import Callbacks
 from .._transport.search import Search
 from ..errors import ClusterError, InitializerFailed
 from ..future import Future
@@ -132,7 +133,9 @@ class Link:
 
         The outcomes show which ones these were.
         """
-        records = [wire.cancel(sequence, wire.UNLESS_RUNNING) for sequence in list(self.ledger.table)]
+        records = [
+            client_records.cancel(sequence, wire.UNLESS_RUNNING) for sequence in list(self.ledger.table)
+        ]
         with self.outbox.lock:
             for record in records:
                 self.outbox.add(record)
@@ -144,7 +147,9 @@ class Link:
         self.has_given_up = True
         with self.outbox.lock:
             self.outbox.add(
-                wire.cancel(future.sequence, wire.EVEN_IF_RUNNING if running else wire.UNLESS_RUNNING)
+                client_records.cancel(
+                    future.sequence, wire.EVEN_IF_RUNNING if running else wire.UNLESS_RUNNING
+                )
             )
         return self.ledger.give_up(future)
 
@@ -374,19 +379,18 @@ class Link:
             if sequence > sent:
                 break
             if sequence in asked:
-                yield wire.want(sequence)
-            yield wire.expect(sequence)
+                yield client_records.want(sequence)
+            yield client_records.expect(sequence)
         yield from ledger.questions.copy().values()
         if ledger.calls is not None:
             yield from ledger.calls.repetition()
 
     def _initializer_failed(self, raw: RawOutcome) -> None:
         """The client's initializer failed in an executor, so its tasks cannot run there."""
-        head, _ = wire.decode_outcome_head(raw.body, 0)
+        head = head_of(raw)
         # Packages and shipped files are a matter of single workers, and these may be repaired.
-        words = initializer_words(head.detail)
-        if self.has_initializer and not words.startswith("the packages"):
-            self.ending.fail(InitializerFailed(words))
+        if self.has_initializer and not is_of_packages(head):
+            self.ending.fail(InitializerFailed(initializer_words(head)))
 
     def _act(self) -> None:
         """Carry out the actions of the session state machine, in order."""
@@ -444,4 +448,4 @@ class Link:
             if self.ledger.attached:
                 self.ledger.attached.difference_update(sequences)
             with self.outbox.lock:
-                self.outbox.add(wire.release(sequences))
+                self.outbox.add(client_records.release(sequences))

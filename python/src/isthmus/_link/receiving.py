@@ -10,13 +10,15 @@ from collections.abc import Callable, Sequence
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED
 from typing import Any, Final
 
-from .._ledger import (
+from .._future_internals import comes_back
+from .._ledger import Ledger, Received
+from .._outcomes import RawOutcome, head_of
+from .._protocol import wire
+from .._task_table import (
     RAW,
     UNFETCHED,
     Callbacks,
     Ended,
-    Ledger,
-    Received,
     has_callbacks,
     has_failed,
     is_unfetched,
@@ -25,9 +27,6 @@ from .._ledger import (
     outcome_lock,
     settle,
 )
-from .._outcomes import RawOutcome
-from .._protocol import wire
-from ..future import comes_back
 from .driver_output import notices
 from .fallbacks import Fallbacks
 from .lost_values import allow_tries
@@ -186,7 +185,7 @@ class Receiver:
         `is_left` means that its value is large and was left out.
         """
         ledger = self._ledger
-        head, _ = wire.decode_outcome_head(raw.body, 0)
+        head = head_of(raw)
         if head.reason == _REASON_INITIALIZER:
             found.refused.append(raw)
         if head.status == _STATUS_REFUSED and self.when_refused is not None:

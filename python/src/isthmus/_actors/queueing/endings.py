@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from ..._ledger import is_unfetched
+from ..._task_table import is_unfetched
 from .core import ENDED, PROBED, UNKNOWN, CallQueue, Flight
 from .futures import BLAMELESS, SUSPECT, BatchedFuture
 from .members import Replica
@@ -64,7 +64,7 @@ class Endings:
         # Without an outcome, it was given up here, and may still be running.
         is_harmless = outcome is not None and (
             outcome.status == "refused"
-            or (outcome.reason == "dependencyFailed" and " was not run: the actor " not in outcome.detail)
+            or (outcome.reason == "dependencyFailed" and not flight.task.has_lost_actor())
             or (outcome.reason == "clientRequest" and not outcome.ran)
         )
         self._queue.drop(flight, is_suspect=bool(flight.task.sequence) and not is_harmless)

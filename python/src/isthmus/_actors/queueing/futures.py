@@ -10,13 +10,14 @@ from contextvars import Context
 from struct import Struct
 from typing import Any, Final, Protocol, TypeVar
 
+from ... import _outcomes as outcomes
 from ..._awaiting import ASYNCIO, blocked_on, goes_on
 from ..._base.interrupts import raise_if_from_handler
 from ..._base.limits import INLINE_BYTES_MAX
 from ..._engine.engine import Engine
 from ..._future_owner import Awaited
-from ..._ledger import EXCEPTION, NOTHING, PICKLED, RAW, VALUE, Callbacks, fail, outcome_lock, settle
 from ..._protocol import wire
+from ..._task_table import EXCEPTION, NOTHING, PICKLED, RAW, VALUE, Callbacks, fail, outcome_lock, settle
 from ...future import Future
 from .members import Form
 
@@ -24,8 +25,6 @@ T = TypeVar("T")
 
 #: Reads from the head of an outcome for how many microseconds the task ran.
 _unpack_ran: Final = Struct("<28xI").unpack_from
-#: What the scheduler says about a call that has certainly not begun when its actor has ended.
-_NOT_RUN: Final = " was not run: the actor "
 #: Whether a lost call may be why its member has died. It is not if somebody else has killed the process.
 SUSPECT, BLAMELESS = "suspect", "blameless"
 #: As often as the scheduler repeats a task whose executor has died.
@@ -212,10 +211,11 @@ class QueuedFuture(Future[T]):
         if self.is_fixed or flight is None or sequence in ledger.unanswered:
             return False
         status, reason = wire.STATUSES[head.status], wire.REASONS[head.reason]
-        if loss := self._loss(status, reason, head.detail):
+        code = outcomes.code_of(head)
+        if loss := self._loss(status, reason, code):
             status, reason = "lost", loss
         elif reason == "dependencyFailed":
-            if flight.has_begun or not head.detail.startswith(f"task {super().task_id}{_NOT_RUN}"):
+            if flight.has_begun or code != outcomes.ACTOR_ENDED_BEFORE_CALL:
                 return False
         elif not flight.is_asked or reason != "clientRequest":
             return False
@@ -230,18 +230,25 @@ class QueuedFuture(Future[T]):
         del ledger.table[sequence]
         return True
 
-    def _loss(self, status: str, reason: str, detail: str) -> str:
+    def _loss(self, status: str, reason: str, code: str) -> str:
         """`SUSPECT` or `BLAMELESS` if the pool has to repeat its calls; otherwise empty."""
         calls, kind = self.flight.calls, self.kind
         if not kind.pool_repeats or (
             len(calls) == 1 and (kind.options.retries or calls[0].losses >= _LOSSES_MAX)
         ):
             return ""
-        if reason == "memoryLimit" or (reason == "executorCrashed" and "(SIGKILL" not in detail):
+        has_crashed = reason == "executorCrashed" and code != outcomes.EXECUTOR_KILLED_FROM_OUTSIDE
+        if reason == "memoryLimit" or has_crashed:
             return SUSPECT
         is_lost = status == "lost" and reason in ("executorCrashed", "workerLost", "notIdempotent")
-        is_last = reason == "dependencyFailed" and detail.startswith(f"task {super().task_id} may have begun")
-        return BLAMELESS if is_lost or is_last else ""
+        return BLAMELESS if is_lost or code == outcomes.ACTOR_ENDED_DURING_CALL else ""
+
+    def has_lost_actor(self) -> bool:
+        """Whether its task has failed because its actor has ended."""
+        kept = self._head
+        if isinstance(kept, outcomes.RawOutcome):
+            kept = outcomes.decode(kept)[0]
+        return isinstance(kept, outcomes.Details) and outcomes.code_of(kept.head) in outcomes.ACTOR_ENDED
 
     def let_go(self) -> float | None:
         """If this single call has a small value, do what `finish` does, and return `run_seconds`."""
