@@ -4,7 +4,7 @@ package import MetricStore
 package import TaskModel
 internal import Wire
 
-/// The bridge's `_limits.py` has the same values.
+/// The bridge's `base/limits.py` has the same values.
 extension Limits {
     /// Names and series, in each process and in the scheduler. They bound the size of a scrape.
     package static let userMetricNamesMax = 500

@@ -63,7 +63,7 @@ struct RedisBroker: StreamBroker, CustomReflectable {
 }
 
 extension Limits {
-    /// The defaults and bounds of `lease=` and `reconnect_timeout=`; `_limits.py` has their reasons.
+    /// The defaults and bounds of `lease=` and `reconnect_timeout=`; Python's `limits.py` says why.
     static let streamLease = Duration.seconds(10)
     static let streamLeaseSecondsMin = 0.1
     static let streamReconnectTimeout = Duration.seconds(60)

@@ -21,7 +21,8 @@ struct InheritedCode: Equatable, Sendable {
         bySession.withLock { $0[session] } ?? InheritedCode()
     }
 
-    /// Takes a call of `isthmus_bridge.shipping.sessions.set_up`, the only Python setup that arrives here.
+    /// Takes a call of `isthmus_bridge.runtime.shipping.sessions.set_up`, the only Python setup that
+    /// arrives here.
     static func take(_ setup: ReceivedSetup) {
         var code = of(setup.session)
         do {

@@ -13,7 +13,7 @@ extension Limits {
 }
 
 /// The code, environment and restarts of one session, and the setups that bring them to Python executors.
-/// `isthmus_bridge.shipping.sessions.set_up` describes their arguments.
+/// `isthmus_bridge.runtime.shipping.sessions.set_up` describes their arguments.
 final class Shipment: Sendable {
     private struct State {
         var files: [String: CodeFiles.File] = [:]

@@ -129,7 +129,7 @@ public final class PythonFunction: Sendable {
         PythonFunction(parameters: parameters ?? names.count, names: names, body)
     }
 
-    /// The argument from which `isthmus_bridge.objects.thrown` makes an exception.
+    /// The argument from which `isthmus_bridge.executors.objects.thrown` makes an exception.
     ///
     /// - Parameter number: by which the error is recognised if it comes back.
     static func told(_ error: any Error, number: Int = 0) -> [Any?] {

@@ -136,7 +136,7 @@ public struct PythonObject: Sendable {
     enum Operation {
         /// This object.
         case call
-        /// A function of `isthmus_bridge.objects.verbs`.
+        /// A function of `isthmus_bridge.executors.objects.verbs`.
         case verb(String)
     }
 

@@ -23,8 +23,8 @@ package enum OptionChecks {
         throw ValidationError("\(option) \(quoted(value)) is empty: give \(what)")
     }
 
-    /// Whether tasks can ask for a resource or label with this name. `python/src/isthmus/_requirements.py`
-    /// has the same rule.
+    /// Whether tasks can ask for a resource or label with this name.
+    /// `python/src/isthmus/_values/requirements.py` has the same rule.
     static func isAskable(_ name: some StringProtocol) -> Bool {
         let longest = Limits.fieldNameBytesMax - "resource.".utf8.count
         let isPlain = name.utf8.allSatisfy { byte in

@@ -55,7 +55,7 @@ package struct ResourceAmount: Hashable {
 }
 
 /// A size such as "500MB", "2 gb", "2G", "2Gi" or "2GiB", or a plain number of bytes.
-/// `python/src/isthmus/_requirements.py` accepts the same.
+/// `python/src/isthmus/_values/requirements.py` accepts the same.
 package struct ByteCount: Hashable {
     package let bytes: UInt64
 

@@ -4,7 +4,7 @@ internal import Posix
 internal import Synchronization
 internal import TaskModel
 
-/// What the nodes of a pool ask of Ray or Dask. `isthmus._hosting` reads these fields.
+/// What the nodes of a pool ask of Ray or Dask. `isthmus._engines.hosting` reads these fields.
 package struct EngineSettings: Encodable, Sendable {
     /// `ray://HOST:PORT` or `dask://HOST:PORT`.
     package let address: String

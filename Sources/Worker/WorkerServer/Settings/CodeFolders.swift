@@ -1,7 +1,7 @@
 import Posix
 
 /// The folders in which the executors of this worker keep shipped files. The first executor that needs one
-/// writes it, and reports what prevents that; see `isthmus_bridge/shipping/folders.py`.
+/// writes it, and reports what prevents that; see `isthmus_bridge/runtime/shipping/folders.py`.
 final class CodeFolders {
     static let variable = "ISTHMUS_CODE_DIR"
     /// Written after the shipped files, and with the same time as they.

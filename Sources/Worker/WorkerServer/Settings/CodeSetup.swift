@@ -17,7 +17,7 @@ struct ProcessSettings: Equatable {
     var hasFolder: Bool { !files.isEmpty || hasWorkingFolder || !unread.isEmpty }
 }
 
-/// A call of `isthmus_bridge.shipping.sessions.set_up`, which describes its arguments.
+/// A call of `isthmus_bridge.runtime.shipping.sessions.set_up`, which describes its arguments.
 struct CodeSetup {
     static let format = "isthmus-code/1"
     /// In both codecs, the first argument begins within this many bytes, and is in one piece.

@@ -21,7 +21,7 @@ final class Checks: Sendable {
     private static let script = """
         import sys
         sys.path[:] = filter(None, sys.path)
-        exec(open(sys.argv[1] + "/survey.py", "rb").read())
+        exec(open(sys.argv[1] + "/base/installed.py", "rb").read())
         """
 
     private let running = Atomic(0)
