@@ -121,6 +121,7 @@ PICKLED = {
     "isthmus_bridge.runtime.dask_settings": "run_node",
     "isthmus_bridge.runtime.dask_writes": "call store",
     "isthmus_bridge.shuffle": "Store _SortedFrame merge pick run_fused split write",
+    "isthmus_bridge.sources": "load",
     "isthmus_bridge.tied.celery_calls": "Message run_bare",
     "isthmus_bridge.tied.dask_graphs": "compute",
     "isthmus_bridge.tied.dask_p2p": "run",
