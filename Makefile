@@ -59,8 +59,8 @@ test-celery: setup-tests build ## run Celery's own integration tests on Isthmus
 
 test-long: test-samples test-oldest test-celery fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (many hours)
 	@LONG=1 dev/test.sh full
-	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 -m "long or not long" python/tests/dask/test_dask.py
-	@ISTHMUS_EDIT_SEEDS=60 .venv/bin/python -m pytest -q -m "long or not long" python/tests/cache/test_cached_tasks_random_edits.py
+	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 -m "long or not long" python/tests/engines/dask/test_dask.py
+	@ISTHMUS_EDIT_SEEDS=60 .venv/bin/python -m pytest -q -m "long or not long" python/tests/client/test_cached_tasks_random_edits.py
 
 fuzz: setup-tests ## fuzz each decoder for one minute
 	@dev/fuzz.sh

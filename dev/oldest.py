@@ -37,8 +37,10 @@ ENGINES = "bridge/tests/backends/test_contract.py bridge/tests/backends/test_nat
 INTEGRATIONS = {
     "client": Integration(
         "cloudpickle cryptography pyzmq tqdm",
-        "python/tests/client/test_by_value.py python/tests/client/test_watching.py "
-        "python/tests/programs/test_children.py python/tests/transport "
+        "python/tests/values/test_by_value.py python/tests/client/test_watching.py "
+        "python/tests/client/test_children.py python/tests/transport "
+        "python/tests/protocol/test_session.py python/tests/protocol/test_wire.py "
+        "python/tests/session/test_epochs.py "
         "Tests/Cluster/transport/test_client_chunk_port.py",
     ),
     "packages": Integration("uv", "Tests/Cluster/client/test_packages.py"),
@@ -54,7 +56,8 @@ INTEGRATIONS = {
     "redis": Integration("redis", "Tests/Cluster/broker/test_redis_broker.py"),
     "dask": Integration(
         "dask distributed",
-        f"python/tests/dask/test_collections.py python/tests/dask/test_dask_shuffle.py {ENGINES} -k dask",
+        "python/tests/engines/dask/test_collections.py python/tests/engines/dask/test_dask_shuffle.py "
+        f"{ENGINES} -k dask",
         "pandas==2.2.3",
     ),
     "celery": Integration("celery redis", f"{ENGINES} -k celery", "kombu==5.2.3"),

@@ -18,11 +18,22 @@ if [ -n "${PART:-}" ]; then
         exit 2
     fi
     paths=() names=()
-    for entry in {Tests/Cluster,python/tests}/"$PART" $(sed -n "s/^$PART //p" Tests/parts.txt); do
+    others=$(sed -nE "/^$PART /d; s/^[a-z]+ //p" Tests/parts.txt)
+    for entry in Tests/Cluster/"$PART" $(sed -n "s/^$PART //p" Tests/parts.txt); do
         if [[ $entry != */* ]]; then
             names+=("$entry")
         elif [ -e "$entry" ]; then
-            paths+=("$entry")
+            # What another part names inside this folder belongs to that part.
+            taken=()
+            for other in $others; do
+                [[ $other != "$entry"/* ]] || taken+=(-path "$other" -prune -o)
+            done
+            if [ ${#taken[@]} = 0 ]; then
+                paths+=("$entry")
+            else
+                mapfile -t files < <(find "$entry" "${taken[@]}" -name 'test_*.py' -print | sort)
+                paths+=("${files[@]}")
+            fi
         fi
     done
 fi

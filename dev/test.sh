@@ -88,7 +88,8 @@ if [ ${#targets[@]} != 0 ]; then
 fi
 # First Ray, which gives up if its agents need over 15 s to start. Two of them would also pick the same ports.
 if [ "${PART:-engines}" = engines ]; then
-    step python-ray "${pytest[@]}" -m "starts_ray and $length" bridge/tests/backends "$@"
+    step python-ray "${pytest[@]}" -m "starts_ray and $length" \
+        bridge/tests/{backends,drivers,engines} python/tests/engines/hosting "$@"
 fi
 
 # Then what load does no harm.

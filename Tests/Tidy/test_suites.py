@@ -67,7 +67,7 @@ def test_the_quick_suite_imports_no_other_file(checkout, paths):
 
 
 def test_further_pythons_move_no_test_between_the_suites(checkout):
-    for name in ("conftest.py", "executor_driver.py"):
+    for name in ("conftest.py", "support/executor_driver.py"):
         shutil.copy(ROOT / "bridge/tests" / name, checkout / "Tests")
     for name in ("listed", "other"):
         (checkout / f"Tests/test_{name}.py").write_text(f"def test_{name}(python): pass\n")

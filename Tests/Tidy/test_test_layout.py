@@ -31,7 +31,7 @@ def test_nothing_imports_a_test_file() -> None:
 def test_each_python_test_is_in_a_part() -> None:
     patterns = [entry for entry in ENTRIES if "/" in entry]
     assert [pattern for pattern in patterns if not any(ROOT.glob(pattern))] == []
-    patterns += [f"{folder}/{part}" for folder in ("Tests/Cluster", "python/tests") for part in PARTS]
+    patterns += [f"Tests/Cluster/{part}" for part in PARTS]
     covered = {path for pattern in patterns for path in ROOT.glob(pattern)}
     assert [path for path in FILES if path.match("test_*") and not covered & {path, *path.parents}] == []
 

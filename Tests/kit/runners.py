@@ -30,7 +30,7 @@ class SharingFolder(pytest.Package):
 @pytest.hookimpl(tryfirst=True)
 def pytest_collect_directory(path, parent) -> SharingFolder | None:
     # An idle engine takes processor time from all later tests.
-    return SharingFolder.from_parent(parent, path=path) if path == ROOT / "bridge/tests/backends" else None
+    return SharingFolder.from_parent(parent, path=path) if path == ROOT / "bridge/tests" else None
 
 
 def pytest_xdist_make_scheduler(config, log) -> ByGroupOrFile | None:

@@ -1,4 +1,4 @@
-"""The suite for the providers of the autoscaler. Ray and Dask have it in the bridge's test_hosted.py."""
+"""The suite for the providers of the autoscaler. Ray and Dask have it in test_hosted.py."""
 
 from __future__ import annotations
 

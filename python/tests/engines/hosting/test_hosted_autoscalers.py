@@ -62,7 +62,8 @@ def test_the_autoscaler_of_ray_orders_machines_for_waiting_nodes(tmp_path):
     require("namespaces", "iproute2")
     alone = ["unshare", "-rn", "sh", "-ec", 'ip link set lo up; exec "$@"', "sh"]
     program = Path(__file__).with_name("hosted_ray_autoscaler.py")
-    paths = {"PATH": f"{os.environ['PATH']}:/usr/sbin", "PYTHONPATH": f"{ROOT}:{ROOT}/Tests"}
+    modules = f"{ROOT}:{ROOT}/Tests:{ROOT}/bridge/tests/support"
+    paths = {"PATH": f"{os.environ['PATH']}:/usr/sbin", "PYTHONPATH": modules}
     # In the namespace each user is root, and would take root's folder for sockets.
     with tempfile.TemporaryDirectory() as runtime:
         environment = os.environ | paths | {"XDG_RUNTIME_DIR": runtime}

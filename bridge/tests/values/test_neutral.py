@@ -23,7 +23,7 @@ from isthmus_bridge import neutral
 from isthmus_bridge.neutral import NeutralArray, NeutralError, pack, unpack
 from isthmus_bridge.values import both_forms
 
-VECTORS = Path(__file__).resolve().parents[2] / "Tests" / "Swift/Base/WireTests" / "Vectors"
+VECTORS = Path(__file__).resolve().parents[3] / "Tests" / "Swift/Base/WireTests" / "Vectors"
 MALFORMED = [case for case in json.loads((VECTORS / "malformed.json").read_text()) if case["of"] == "neutral"]
 INTEGERS = [
     0,

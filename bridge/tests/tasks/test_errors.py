@@ -231,7 +231,7 @@ def test_an_exception_class_of_the_main_module_is_pickled_by_value() -> None:
         "        super().__init__(f'{a}{b}')\n"
         "sys.stdout.buffer.write(describe(E('x', 1)).pickled)\n"
     )
-    bridge = str(Path(__file__).resolve().parents[1] / "src")
+    bridge = str(Path(__file__).resolve().parents[2] / "src")
     done = subprocess.run([sys.executable, "-c", program, bridge], capture_output=True, check=True)
     assert str(pickle.loads(done.stdout)) == "x1"
 

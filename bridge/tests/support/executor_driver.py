@@ -24,7 +24,7 @@ from kit.cluster import RELEASE
 
 from isthmus_bridge import neutral
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 BRIDGE = ROOT / "bridge" / "src" / "isthmus_bridge"
 
 FINISHED, RETURNED, FUNCTION, ASSIGN, RETRACT, STOP, SETUP = 33, 35, 49, 50, 51, 52, 53

@@ -44,5 +44,5 @@ def read(file: str) -> None:
 
 if __name__ == "__main__":
     warnings.simplefilter("ignore")
-    sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "src"))
+    sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "src"))
     {"write": write, "read": read}[sys.argv[1]](*sys.argv[2:])

@@ -34,7 +34,7 @@ class Shop(Celery):
         super().prepare()
         self.module = "celery_shop"
         self.address = "celery://celery_shop:app"
-        (self.folder / "celery_shop.py").symlink_to(Path(__file__).with_name("celery_shop.py"))
+        (self.folder / "celery_shop.py").symlink_to(Path(__file__).parents[2] / "support/celery_shop.py")
 
     def start(self):
         self.start_redis()

@@ -15,7 +15,7 @@ from kit.needs import require
 import isthmus
 
 celery_only, ray_only = pytest.mark.engines("celery"), pytest.mark.engines("ray")
-PROGRAMS = Path(__file__).with_name("ray_programs")
+PROGRAMS = Path(__file__).parents[1] / "support/ray_programs"
 
 
 @pytest.fixture(scope="module")

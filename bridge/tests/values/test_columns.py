@@ -15,7 +15,7 @@ from isthmus_bridge.neutral import NeutralError
 from isthmus_bridge.values import columns
 from isthmus_bridge.values.columns import packed, unpacked
 
-VECTORS = Path(__file__).resolve().parents[2] / "Tests" / "Swift/Base/WireTests" / "Vectors"
+VECTORS = Path(__file__).resolve().parents[3] / "Tests" / "Swift/Base/WireTests" / "Vectors"
 CASES = json.loads((VECTORS / "column.json").read_text())
 MALFORMED = [case for case in json.loads((VECTORS / "malformed.json").read_text()) if case["of"] == "column"]
 
