@@ -422,8 +422,10 @@ def test_a_function_of_a_library_reads_the_files_and_variables_of_its_own_run(br
             dask.delayed(os.path.getsize, pure=True)("in.txt"),
         )
         held = client.persist(collections)
-        client.publish_dataset(held, name=name)
-        return [one.compute() for one in held], dask.base.tokenize(1, "data")
+        # The token of a method has only its name and its object.
+        future = client.submit(Path("in.txt").read_text)
+        client.publish_dataset([*held, future], name=name)
+        return [*(one.compute() for one in held), future.result()], dask.base.tokenize(1, "data")
 
     def forget(*names):
         client = distributed.Client()
@@ -437,4 +439,4 @@ def test_a_function_of_a_library_reads_the_files_and_variables_of_its_own_run(br
         found.append(driving.submit(read, who).result(SECONDS))
     driving.submit(forget, "a", "bb").result(SECONDS)
     token = dask.base.tokenize(1, "data")
-    assert found == [([["a"], [1], 1], token), ([["bb"], [2], 2], token)]
+    assert found == [([["a"], [1], 1, "a"], token), ([["bb"], [2], 2, "bb"], token)]
