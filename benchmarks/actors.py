@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import isthmus
-from isthmus_bridge.backends import ray_local
+from isthmus_bridge.engines.ray import local as ray_local
 
 from . import floor
 from .rows import Row

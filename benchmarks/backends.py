@@ -78,7 +78,7 @@ def main() -> None:
     if name == "dask":
         import dask.config
 
-        from isthmus_bridge.backends.dask_local import CLUSTER_DEFAULTS
+        from isthmus_bridge.engines.dask.local import CLUSTER_DEFAULTS
 
         # Both clusters get the same settings.
         dask.config.update_defaults(CLUSTER_DEFAULTS)

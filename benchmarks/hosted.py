@@ -18,8 +18,8 @@ from typing import Any, NamedTuple
 import numpy as np
 
 import isthmus
-from isthmus_bridge.backends import ray_local
-from isthmus_bridge.backends.ray_head import Head
+from isthmus_bridge.engines.ray import local as ray_local
+from isthmus_bridge.engines.ray.head import Head
 
 from .rows import Row
 

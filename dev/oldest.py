@@ -1,4 +1,4 @@
-"""Runs the tests of each integration on the oldest versions in `isthmus_bridge.oldest`.
+"""Runs the tests of each integration on the oldest versions in `isthmus_bridge.base.oldest`.
 
     .venv/bin/python dev/oldest.py [--install] [NAME...] [-- ARGUMENTS OF PYTEST]
 
@@ -17,7 +17,7 @@ import venv
 from pathlib import Path
 from typing import NamedTuple
 
-from isthmus_bridge.oldest import OLDEST
+from isthmus_bridge.base.oldest import OLDEST
 
 ROOT = Path(__file__).resolve().parents[1]
 #: Several of the old versions have no wheels for a later one.
@@ -73,7 +73,7 @@ INTEGRATIONS = {
 CHECK = """
 import sys, isthmus
 from importlib.metadata import version
-from isthmus_bridge.oldest import OLDEST, numbers
+from isthmus_bridge.base.oldest import OLDEST, numbers
 with isthmus.Client(slots=1) as client:
     for name in sys.argv[1:]:
         print("Executors have", name, found := client.submit(version, name).result())

@@ -14,7 +14,7 @@ def swift() -> str:
     """The content of the Swift file."""
     parts = ["// Written by dev/redis-scripts.py. Do not edit.\n\nenum BrokerScripts {\n"]
     for name in ("common", "queue", "topic"):
-        script = (ROOT / f"python/src/isthmus/_redis_broker/{name}.lua").read_text()
+        script = (ROOT / f"python/src/isthmus/_services/redis_broker/{name}.lua").read_text()
         parts.append(f'    static let {name} = #"""\n{textwrap.indent(script, " " * 8)}\n        """#\n')
     return "".join(parts) + "}\n"
 

@@ -19,8 +19,7 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "bridge" / "src"), str(ROOT / "python" / "src")]
 
 from isthmus._protocol import wire  # noqa: E402
-from isthmus_bridge import neutral  # noqa: E402
-from isthmus_bridge.values import columns  # noqa: E402
+from isthmus_bridge.values import columns, neutral  # noqa: E402
 
 DECODERS = ("handshake", "frame", "record", "neutral", "column")
 

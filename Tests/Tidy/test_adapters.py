@@ -1,4 +1,4 @@
-"""The private names of cloudpickle, Ray and Dask are in `isthmus_bridge.adapters`, and nowhere else."""
+"""The private names of cloudpickle, Ray and Dask are in `isthmus_bridge.base.adapters`, and nowhere else."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from isthmus_bridge.adapters import CLOUDPICKLE, DASK, RAY
+from isthmus_bridge.base.adapters import CLOUDPICKLE, DASK, RAY
 
 ROOT = Path(__file__).resolve().parents[2]
 #: The second one runs as a program, with a Python that may not have the package.

@@ -19,7 +19,7 @@ def constants() -> set[str]:
     swift = "".join(path.read_text() for path in (ROOT / "Sources/Base/TaskModel").glob("*Limits.swift"))
     files = [
         *(ROOT / "python/src/isthmus").rglob("*limits.py"),
-        ROOT / "bridge/src/isthmus_bridge/_limits.py",
+        ROOT / "bridge/src/isthmus_bridge/base/limits.py",
     ]
     python = "".join(file.read_text() for file in files)
     return {*re.findall(r"static let (\w+)", swift), *re.findall(r"^([A-Z_]+)\b[: ]", python, re.MULTILINE)}

@@ -269,7 +269,7 @@ def test_an_assignment_to_a_private_name_is_both() -> None:
     [
         "import os, sys; os.environ['A'] = 'b'; sys.path.insert(0, 'c'); os.remove('d'); sys._getframe()",
         "import threading; timer = threading.Timer(1, print); timer.daemon = True",
-        "from isthmus_bridge import state; state.is_on = True",
+        "from isthmus_bridge.executors import state; state.is_on = True",
         "class Own:\n  def run(self, other): self._count = other._count; self.then = lambda: 1",
         "PLACES = Adapter(name='library._hidden')",
     ],

@@ -37,9 +37,9 @@ MODULES = {
 }
 OF_CLIENT = {module for module, path in MODULES.items() if path.is_relative_to(PACKAGE)}
 #: `ml` is written against the public names, as a program is. These modules offer it to users all the same.
-OFFERING_ML = {"isthmus", "isthmus._methods.gangs"}
+OFFERING_ML = {"isthmus", "isthmus._client.methods.gangs"}
 #: The one place where the bridge loads the client.
-PLUG_IN = ("isthmus_bridge.runtime.client_features", "isthmus._for_bridge")
+PLUG_IN = ("isthmus_bridge.base.client_features", "isthmus._client.for_bridge")
 
 
 def part_of(module: str) -> str:

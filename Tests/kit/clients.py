@@ -12,7 +12,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from isthmus import Client, _current
+from isthmus import Client
+from isthmus._base import current
 
 #: The clients that fixtures of a wider scope than one test have entered.
 _entered_by: dict[pytest.FixtureDef, list[Client]] = {}
@@ -20,7 +21,7 @@ _entered_by: dict[pytest.FixtureDef, list[Client]] = {}
 
 def shared(client: Client) -> Client:
     """Let a client outlive the test during which it was made."""
-    _current.withdraw(client)
+    current.withdraw(client)
     return client
 
 
@@ -28,12 +29,12 @@ def shared(client: Client) -> Client:
 def pytest_fixture_setup(fixturedef: pytest.FixtureDef) -> Iterator[None]:
     if fixturedef.scope == "function":
         return (yield)
-    offered, entered = _current.open_clients(), _current._entered.get()
+    offered, entered = current.open_clients(), current._entered.get()
     try:
         return (yield)
     finally:
-        _entered_by[fixturedef] = [client for client in _current._entered.get() if client not in entered]
-        for client in _current.open_clients():
+        _entered_by[fixturedef] = [client for client in current._entered.get() if client not in entered]
+        for client in current.open_clients():
             if client not in offered:
                 shared(client)
 
@@ -47,7 +48,7 @@ def pytest_runtest_setup(item: pytest.Function) -> None:
     for fixture, clients in _entered_by.items():
         if fixture.argname in item.fixturenames:
             for client in clients:
-                _current.enter(client)
+                current.enter(client)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -57,12 +58,12 @@ def pytest_runtest_teardown() -> Iterator[None]:
     finally:
         # Importing a module of the executor loads its stub, and clients would take this process for one.
         sys.modules.pop("_isthmus", None)
-        for client in _current._entered.get():
-            _current.leave(client)
-        if _current.open_clients():
+        for client in current._entered.get():
+            current.leave(client)
+        if current.open_clients():
             # The verdict on a client that was dropped must not depend on when the collector runs.
             gc.collect()
-        left = [shared(client) for client in _current.open_clients()]
+        left = [shared(client) for client in current.open_clients()]
         for client in left:
             client.shutdown(wait=False, cancel_futures=True)
     if left:

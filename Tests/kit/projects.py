@@ -13,7 +13,7 @@ from unittest import mock
 
 import uv
 
-from isthmus._code.packages import request
+from isthmus._tasks.shipping.packages import request
 from isthmus_bridge.packages import building, plans, tables
 from kit.wheels import wheel
 

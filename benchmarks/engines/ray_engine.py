@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from isthmus_bridge.backends import ray_local
+from isthmus_bridge.engines.ray import local as ray_local
 
 from ..work import add_one, add_up
 from .base import Graph

@@ -118,7 +118,7 @@ def start_servers(layout: Layout, stack: contextlib.ExitStack) -> tuple[str, str
 @contextlib.contextmanager
 def ray(layout: Layout) -> Iterator[Cluster]:
     """For TCP, a node with its own object store for each worker. Otherwise one node."""
-    from isthmus_bridge.backends import ray_local
+    from isthmus_bridge.engines.ray import local as ray_local
 
     ray_local.require_token()
     ray_local.confine()

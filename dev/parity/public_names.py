@@ -76,7 +76,7 @@ def _members(name: str, node: ast.ClassDef) -> set[str]:
 
 
 def _bound_parameters(value: ast.expr) -> list[str]:
-    """Those of a function in `_methods` that a class has as a method."""
+    """Those of a function in `_client/methods` that a class has as a method."""
     module, _, name = ast.unparse(value).lstrip("_").partition(".")
     path = PYTHON / "_methods" / f"{module}.py"
     body = ast.parse(path.read_text()).body if module.isidentifier() and path.exists() else []

@@ -9,7 +9,7 @@ folder=$(mktemp -d)
 redis-server --port 0 --unixsocket "$folder/redis" --save "" >"$folder/redis.log" &
 redis=$!
 export TAXI_REDIS=redis+socket://$folder/redis
-python -m celery --quiet -A taxi.reports worker --concurrency 1 -I isthmus_bridge.backends.celery_task >&2 &
+python -m celery --quiet -A taxi.reports worker --concurrency 1 -I isthmus_bridge.engines.celery.task >&2 &
 worker=$!
 trap 'set +e; kill $worker; wait $worker; kill $redis; wait; rm -r "$folder"' EXIT
 "$@"

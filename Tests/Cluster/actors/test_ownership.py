@@ -17,7 +17,7 @@ from kit.redis_server import RedisServer
 from owning_tasks import AsyncKeeper, Keeper, await_script, run_script
 
 import isthmus
-from isthmus._awaiting import blocked_on
+from isthmus._session.awaiting import blocked_on
 
 
 @pytest.fixture(scope="module")

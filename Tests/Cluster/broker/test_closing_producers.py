@@ -21,7 +21,7 @@ LONG = 600
 PRELUDE = f"""
 import signal, sys, isthmus
 from isthmus._base import limits
-from isthmus._redis_broker import limits as redis_limits
+from isthmus._services.redis_broker import limits as redis_limits
 from isthmus._services import limits as service_limits
 {ctrl_c.PREAMBLE}
 address, broker, name, bound = sys.argv[1:]

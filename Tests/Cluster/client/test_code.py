@@ -13,9 +13,9 @@ import pytest
 from kit.cluster import Cluster, eventually, is_alive
 
 import isthmus
-from isthmus._code.shipment import Shipment
-from isthmus_bridge.shipping import folders
-from isthmus_bridge.shipping.limits import UNUSED_FOLDERS_MAX
+from isthmus._tasks.shipping.shipment import Shipment
+from isthmus_bridge.runtime.shipping import folders
+from isthmus_bridge.runtime.shipping.limits import UNUSED_FOLDERS_MAX
 
 MODULE = """
 import os

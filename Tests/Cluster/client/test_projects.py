@@ -18,9 +18,9 @@ from kit.cluster import STORED
 from kit.projects import INDEXES, Machines, draw_layout, installed, project, publish
 from kit.wheels import wheel
 
-from isthmus._code import project_files
-from isthmus._code.packages import request
-from isthmus._code.project_version import dynamic_version
+from isthmus._tasks.shipping import project_files
+from isthmus._tasks.shipping.packages import request
+from isthmus._tasks.shipping.project_version import dynamic_version
 from isthmus_bridge.packages import tables
 from isthmus_bridge.packages.plans import PackagesError
 

@@ -15,9 +15,9 @@ import pytest
 from kit.cluster import DEADLINE_SECONDS, IMPORT_PATH, Cluster, eventually, is_alive
 
 import isthmus
-from isthmus._code.shipment import Shipment
-from isthmus_bridge.shipping import folders
-from isthmus_bridge.shipping.limits import ABANDONED_SECONDS_MIN
+from isthmus._tasks.shipping.shipment import Shipment
+from isthmus_bridge.runtime.shipping import folders
+from isthmus_bridge.runtime.shipping.limits import ABANDONED_SECONDS_MIN
 
 SETTINGS = """
 import os

@@ -19,8 +19,9 @@ from opentelemetry import baggage, context
 
 import isthmus
 from isthmus import hooks, otel, swift
-from isthmus_bridge import calls, envelopes
-from isthmus_bridge.hooks import around
+from isthmus_bridge.tasks import calls
+from isthmus_bridge.tasks.hooks import around
+from isthmus_bridge.values import envelopes
 
 pytestmark = pytest.mark.xdist_group("tracing")
 
@@ -227,7 +228,9 @@ def test_a_stored_message_of_version_1_opens():
 def test_the_example_of_the_guide_exports_before_it_ends(tmp_path, options):
     example = (ROOT / "docs/guides/tracing.md").read_text().split("```")[1].removeprefix("python")
     example = example.replace("client.submit", f"client.options({options}).submit")
-    unused = "import sys, isthmus; isthmus.Client; assert 'isthmus_bridge.envelopes' not in sys.modules"
+    unused = (
+        "import sys, isthmus; isthmus.Client; assert 'isthmus_bridge.values.envelopes' not in sys.modules"
+    )
     with Receiver(tmp_path) as own:
         environment = os.environ | own.environment | {"OTEL_BSP_SCHEDULE_DELAY": "600000"}
         subprocess.run([sys.executable, "-c", unused + example], env=environment, check=True, timeout=SECONDS)

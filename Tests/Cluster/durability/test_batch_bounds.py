@@ -10,7 +10,7 @@ from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
 from kit.state import lines, up
 
 import isthmus
-from isthmus import _batches
+from isthmus._tasks import batches
 
 
 def names(client: isthmus.Client) -> list[str]:
@@ -154,7 +154,7 @@ def test_inner_values_do_not_give_way_while_a_reader_attaches(cluster, monkeypat
     with client.detached("graph") as batch:
         batch.compute(graph(10, 50_000, gate))
     eventually(lambda: settled(client), "the graph ends")
-    describe = _batches._describe
+    describe = batches._describe
 
     def describe_and_take_the_room(*arguments):
         sessions = describe(*arguments)
@@ -162,7 +162,7 @@ def test_inner_values_do_not_give_way_while_a_reader_attaches(cluster, monkeypat
         later.submit(abs, 1).exception(DEADLINE_SECONDS)
         return sessions
 
-    monkeypatch.setattr(_batches, "_describe", describe_and_take_the_room)
+    monkeypatch.setattr(batches, "_describe", describe_and_take_the_room)
     with client.detached("later") as later:
         futures = client.attach("graph")
     assert {future.exception(DEADLINE_SECONDS) for future in futures} == {None}

@@ -13,9 +13,9 @@ import pytest
 from kit.cluster import BINARY
 from kit.lab import ADDRESS, connect, pause
 
-from isthmus._doctor import judging
-from isthmus._doctor.asking import Peer
-from isthmus._doctor.findings import Finding
+from isthmus._commands.doctor import judging
+from isthmus._commands.doctor.asking import Peer
+from isthmus._commands.doctor.findings import Finding
 
 KEYS = ("--keys", "~/keys/client.key")
 

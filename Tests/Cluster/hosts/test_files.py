@@ -56,7 +56,7 @@ def test_graphs_and_pictures_read_one_version(machines):
         import warnings
 
         from isthmus import graph, viz
-        from isthmus._places import finding
+        from isthmus._services.places import finding
         from isthmus.graph._files import limits
 
         limits.PIECE_BYTES, finding.BRIEF_SECONDS, finding.PATIENCE_SECONDS = 30, 60, 60
@@ -115,7 +115,7 @@ def test_steps_run_where_their_files_and_values_are(machines):
         import warnings
         from pathlib import Path
 
-        from isthmus._places import finding
+        from isthmus._services.places import finding
 
         finding.BRIEF_SECONDS = finding.PATIENCE_SECONDS = 60
         pipeline, runs = isthmus.ml.Pipeline("pipeline"), []
@@ -186,7 +186,7 @@ def test_a_step_waits_for_the_busy_worker_with_its_files(machines, how):
         import threading
         from pathlib import Path
 
-        from isthmus._places import finding
+        from isthmus._services.places import finding
 
         def read(folder):
             return [path.read_text() for path in Path(folder).glob("*.txt")]
@@ -218,7 +218,7 @@ def test_results_of_a_directory_that_workers_may_not_create(machines):
         import os
         from pathlib import Path
 
-        from isthmus._places import finding
+        from isthmus._services.places import finding
 
         async def doubled(number):
             return 2 * number
@@ -254,7 +254,7 @@ def test_a_swift_step_uses_the_substitute_and_a_lost_worker_is_no_answer(machine
     def program():
         from pathlib import Path
 
-        from isthmus._places import finding
+        from isthmus._services.places import finding
 
         finding.PATIENCE_SECONDS = 0.2
         pipeline = isthmus.ml.Pipeline("/tmp/locked/p")

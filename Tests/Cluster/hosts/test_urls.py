@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from kit.needs import VENV
 
-from isthmus_bridge.files.names import scrubbed, shown
+from isthmus_bridge.runtime.files.names import scrubbed, shown
 
 #: Without these, clients of S3 ask a metadata address.
 SETTINGS = {

@@ -18,7 +18,7 @@ from moto.server import ThreadedMotoServer
 import isthmus
 from isthmus import graph, viz
 from isthmus.graph._files import limits
-from isthmus_bridge.files import stores
+from isthmus_bridge.runtime.files import stores
 
 SECRET = "hush/hush+hush"
 

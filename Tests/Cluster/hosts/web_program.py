@@ -24,9 +24,9 @@ import pytest
 
 import isthmus
 from isthmus import graph, viz
-from isthmus_bridge.files import web
-from isthmus_bridge.files.listing import files_of
-from isthmus_bridge.files.reading import is_fetched_whole, opened
+from isthmus_bridge.runtime.files import web
+from isthmus_bridge.runtime.files.listing import files_of
+from isthmus_bridge.runtime.files.reading import is_fetched_whole, opened
 
 HOME, CLOSED = "http://127.0.0.1:8000", "http://127.0.0.1:8001"
 FILES, SEEN, COUNTER = {"e.csv": b"from,to\n1,2\n2,3\n"}, [], itertools.count()

@@ -11,7 +11,7 @@ from kit.monitor import metric
 
 from isthmus import metrics, swift
 from isthmus._client import metric_outlet as _metric_outlet
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
 FUNCTIONS = str(RELEASE / "TestFunctions")
 

@@ -6,7 +6,7 @@ from kit.cluster import RELEASE
 
 import isthmus
 from isthmus import swift
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
 LARGE = np.arange(300_001.0)
 

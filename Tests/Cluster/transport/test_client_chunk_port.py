@@ -27,9 +27,9 @@ from kit.proxy import Proxy
 from kit.stores import MEBIBYTE, block, number_of, on, stores, wait_for, wait_until_empty
 
 import isthmus
-from isthmus._link.transfers import Transfers
 from isthmus._protocol.chunk_window import ChunkWindow
 from isthmus._protocol.transfer_records import PROBE
+from isthmus._session.link.transfers import Transfers
 from isthmus._transport import zmtp
 from isthmus._transport.sealed import SealedLine
 

@@ -19,7 +19,7 @@ from kit.ports import free_port
 from kit.proxy import Proxy
 
 import isthmus
-from isthmus._link.transfers import Transfers
+from isthmus._session.link.transfers import Transfers
 
 MIB = 1 << 20
 #: At this speed, a value of `LARGE` MiB would take ten seconds. The tests open the proxy before that.

@@ -35,5 +35,5 @@ def beside_union(payload: dict[str, int], key: str | bytes) -> str:
 
 
 def is_task(tags: dict[str, str] | None = None, extra: dict[str, Any] | None = None) -> bool:
-    """An interpreter runs each call for `isthmus_bridge.objects`."""
+    """An interpreter runs each call for `isthmus_bridge.executors.objects`."""
     return not any("objects" in Path(frame.filename).parts for frame in inspect.stack(0))

@@ -7,8 +7,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "bridge/src"))
 
-from isthmus_bridge.oldest import OLDEST, numbers
-from isthmus_bridge.runtime.suitability import unsupported_reason
+from isthmus_bridge.base.oldest import OLDEST, numbers
+from isthmus_bridge.executors.suitability import unsupported_reason
 
 #: Isthmus itself does not use these.
 OLDEST_FOR_TESTS = {"anyio": "4", "pandas": "2", "pydantic": "2", "sqlalchemy": "2"}

@@ -19,8 +19,8 @@ from typing import Any
 
 import isthmus
 from isthmus._actors.queueing.endings import Endings
-from isthmus._direct.line import Line
 from isthmus._protocol import wire
+from isthmus._session.direct.line import Line
 
 from ..cluster import PATIENCE_SECONDS, wait_for
 from ..records import Log

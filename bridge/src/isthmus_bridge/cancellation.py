@@ -18,7 +18,7 @@ import threading
 import time
 from typing import TYPE_CHECKING
 
-from isthmus_bridge._limits import IMPORT_STOP_POLL_SECONDS, IMPORT_STOP_SECONDS
+from isthmus_bridge.base.limits import IMPORT_STOP_POLL_SECONDS, IMPORT_STOP_SECONDS
 from isthmus_bridge.runtime import guests
 
 if TYPE_CHECKING:
@@ -159,7 +159,7 @@ def _with_note(error: TaskCancelled, note: str) -> TaskCancelled:
 def install() -> None:
     """Install the signal handler. Must be called on the main thread of an executor."""
     import _isthmus
-    from isthmus_bridge.debugging import stacks
+    from isthmus_bridge.runtime.debugging import stacks
 
     postponement = _Postponement(_isthmus.STOP_SIGNAL)
 

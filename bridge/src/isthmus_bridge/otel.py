@@ -6,7 +6,8 @@ import contextlib
 import time
 from typing import TYPE_CHECKING
 
-from isthmus_bridge import hooks, oldest
+from isthmus_bridge.base import oldest
+from isthmus_bridge.tasks import hooks
 
 try:
     from opentelemetry import context, propagate, trace

@@ -17,7 +17,7 @@ from kit.cluster import eventually
 
 from isthmus_bridge.backends import base
 from isthmus_bridge.backends.futures import FuturesBackend
-from isthmus_bridge.calls import PICKLE
+from isthmus_bridge.tasks.calls import PICKLE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -12,7 +12,8 @@ def test_a_task_is_a_child_of_the_request(client, cluster, engine, tmp_path):
         from opentelemetry.sdk.trace import TracerProvider
         from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 
-        from isthmus_bridge import hooks, otel
+        from isthmus_bridge import otel
+        from isthmus_bridge.tasks import hooks
 
         provider = TracerProvider()
         provider.add_span_processor(SimpleSpanProcessor(OTLPSpanExporter(endpoint)))

@@ -18,7 +18,7 @@ from kit.cluster import eventually
 
 import isthmus
 from isthmus_bridge.backends import base, loading
-from isthmus_bridge.calls import PICKLE
+from isthmus_bridge.tasks.calls import PICKLE
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -9,9 +9,9 @@ import pytest
 from backend_engines import SECONDS
 from kit.cluster import eventually
 
-from isthmus_bridge import dependencies
 from isthmus_bridge.backends import base, loading
-from isthmus_bridge.calls import PICKLE
+from isthmus_bridge.pickles import dependencies
+from isthmus_bridge.tasks.calls import PICKLE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -16,9 +16,10 @@ import backend_engines as engines
 import pytest
 from kit.cluster import children_of, eventually
 
-from isthmus_bridge.backends import boot, carrying, dask
+from isthmus_bridge.backends import boot, carrying
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.loading import load
+from isthmus_bridge.engines.dask import backend as dask
 
 if TYPE_CHECKING:
     from collections.abc import Callable

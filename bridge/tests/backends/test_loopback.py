@@ -14,7 +14,7 @@ import pytest
 from kit.cluster import ROOT
 from kit.needs import require
 
-PROGRAM = Path(__file__).with_name("loopback_program.py")
+PROGRAM = ROOT / "bridge/tests/support/loopback_program.py"
 LOOPBACK = {"127.0.0.1", "[::1]", "[::ffff:127.0.0.1]"}
 
 # The namespace has an address and a default route, but both ends of its cable are inside.
@@ -102,7 +102,9 @@ def test_the_namespace_notices_a_careless_program(tmp_path: Path) -> None:
     ],
 )
 def test_a_ray_that_cannot_be_confined_is_refused(before: str, words: str) -> None:
-    program = f"import os; from isthmus_bridge.backends import ray_local; {before}; ray_local.confine()"
+    program = (
+        f"import os; from isthmus_bridge.engines.ray import local as ray_local; {before}; ray_local.confine()"
+    )
     environment = {name: value for name, value in os.environ.items() if not name.startswith("RAY_")}
     done = subprocess.run(
         [sys.executable, "-c", program], env=environment, capture_output=True, text=True, check=False

@@ -18,7 +18,7 @@ from backend_tasks import started
 from kit.cluster import eventually
 
 import isthmus
-from isthmus_bridge.tied.ray_calls import Body
+from isthmus_bridge.engines.ray.calls import Body
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -20,7 +20,7 @@ from backend_tasks import function_of_main
 
 import isthmus
 from isthmus_bridge.backends import base, hosting, remote
-from isthmus_bridge.calls import PICKLE
+from isthmus_bridge.tasks.calls import PICKLE
 
 SOURCE = """
 import locale, os, sys

@@ -17,10 +17,10 @@ from kit.cluster import eventually
 from kit.redis_server import RedisServer
 
 import isthmus
-from isthmus_bridge.backends import dask_tls
 from isthmus_bridge.backends.base import BackendError
-from isthmus_bridge.backends.celery import CeleryBackend
 from isthmus_bridge.backends.loading import load
+from isthmus_bridge.engines.celery.backend import CeleryBackend
+from isthmus_bridge.engines.dask import tls as dask_tls
 
 
 @pytest.fixture(scope="module")

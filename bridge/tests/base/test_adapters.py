@@ -8,8 +8,8 @@ import sys
 import cloudpickle
 import pytest
 
-from isthmus_bridge import oldest
-from isthmus_bridge.adapters import Adapter, Unsupported
+from isthmus_bridge.base import oldest
+from isthmus_bridge.base.adapters import Adapter, Unsupported
 
 WORDS = f"does not support cloudpickle {cloudpickle.__version__} .* has no cloudpickle._gone.*'cloudpickle<"
 

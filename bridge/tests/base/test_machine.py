@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from isthmus_bridge.runtime import machine
+from isthmus_bridge.base import machine
 
 V1 = "4:memory:/a/b\n3:cpu,cpuacct:/a/b\n2:cpuset:/other\n0::/"
 V2 = "0::/a/b"

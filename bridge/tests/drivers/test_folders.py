@@ -14,7 +14,7 @@ from kit.cluster import eventually
 
 import isthmus
 from isthmus_bridge.drivers import limits, run_folder, written
-from isthmus_bridge.shipping import folders
+from isthmus_bridge.runtime.shipping import folders
 
 celery_only, ray_only = pytest.mark.engines("celery"), pytest.mark.engines("ray")
 
@@ -207,7 +207,8 @@ def test_jobs_do_not_share_the_copy_of_a_working_dir_that_their_program_gives(dr
 
 REMOTE_WORKER = """
 import json, os, shutil, sys
-from isthmus_bridge.drivers import current, ray_job, run_folder
+from isthmus_bridge.drivers import current, run_folder
+from isthmus_bridge.engines.ray.driver import job as ray_job
 
 files = {"working_dir/app/tax.py": (b"TAX = 19", False), "py_modules/units.py": (b"", False)}
 root = run_folder.create(files)

@@ -136,7 +136,7 @@ def test_a_detached_program_is_a_job_whose_files_come_back_later(run, address, t
     ],
 )
 def test_a_wrong_command_line_says_what_to_do(arguments, words, capsys):
-    from isthmus._run.command import main
+    from isthmus._commands.run.command import main
 
     with pytest.raises(SystemExit, match="2"):
         main(arguments.split())

@@ -12,8 +12,8 @@ from backend_engines import SECONDS
 from kit.cluster import eventually, is_alive, temporary_cluster
 
 import isthmus
-from isthmus._owner import engine_of
 from isthmus._services import stacks
+from isthmus._tasks.owner import engine_of
 from isthmus_bridge.drivers.program import Program
 
 pytestmark = pytest.mark.engines("celery")

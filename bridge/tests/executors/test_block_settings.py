@@ -11,7 +11,7 @@ from kit.interpreters import EACH_PYTHON
 import isthmus_bridge
 
 CHECK = """
-from isthmus_bridge.objects import blocks, scopes
+from isthmus_bridge.executors.objects import blocks, scopes
 
 def check(state, *makers):
     outside, inside = state(), []
@@ -55,7 +55,7 @@ check(state, lambda: level(1), lambda: level(2))
 
 LIBRARIES = """
 import dask, joblib, pandas, torch
-from isthmus_bridge.objects import copies
+from isthmus_bridge.executors.objects import copies
 weights = torch.ones(1, 1, requires_grad=True)
 def state():
     made = weights @ weights

@@ -11,7 +11,7 @@ def seen(_: Any = None) -> tuple[Any, ...]:
     import ctypes
     import os
 
-    from isthmus_bridge.runtime import devices
+    from isthmus_bridge.executors import devices
 
     libc = ctypes.CDLL(None)
     libc.getenv.restype = ctypes.c_char_p

@@ -6,7 +6,7 @@ import struct
 import executor_driver as driver
 import pytest
 
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
 WANTS_VALUE, HAS_PLACES, IS_NESTED, IS_ANSWER = 1, 2, 4, 8
 NAMES, VERBS, CALLBACK = 0, 1, 3
@@ -14,13 +14,13 @@ REFUSAL = "a Swift task holds this"
 
 
 def start():
-    from isthmus_bridge.objects import entry
+    from isthmus_bridge.executors.objects import entry
 
     entry.PythonInterpreter(1 << 20)
 
 
 def request(*args):
-    from isthmus_bridge.objects import entry
+    from isthmus_bridge.executors.objects import entry
 
     return entry.request(*args)
 

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from isthmus_bridge import neutral
 from isthmus_bridge.cancellation import TaskCancelled
+from isthmus_bridge.values import neutral
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -227,7 +227,7 @@ def test_large_buffers_stay_outside_of_the_pickle(run: Any) -> None:
 
 
 def test_a_dependency_outside_of_its_task_is_an_error() -> None:
-    from isthmus_bridge.dependencies import dependency
+    from isthmus_bridge.pickles.dependencies import dependency
 
     with pytest.raises(LookupError, match="outside the task"):
         dependency(0)

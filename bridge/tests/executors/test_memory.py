@@ -9,7 +9,9 @@ import executor_driver as driver
 from executor_driver import NEUTRAL, PICKLE, Executor, Payload, pickled
 from kit.cluster import RELEASE
 
-from isthmus_bridge import chunks, dependencies, neutral
+from isthmus_bridge.pickles import dependencies
+from isthmus_bridge.tasks import chunks
+from isthmus_bridge.values import neutral
 
 TASKS = 10_000
 AHEAD = 16

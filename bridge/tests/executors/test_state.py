@@ -10,7 +10,7 @@ import executor_driver as driver
 from executor_driver import NEUTRAL, Executor, Payload, pickled
 from kit.cluster import eventually
 
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
 
 def process_state() -> dict[str, Any]:

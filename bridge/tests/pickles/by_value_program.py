@@ -16,7 +16,7 @@ from pathlib import Path
 
 def write(file: str, cases: str) -> None:
     """Run the cases and pickle their functions."""
-    from isthmus_bridge import by_value
+    from isthmus_bridge.pickles import by_value
 
     pickles, values = {}, {}
     for name, source in json.loads(Path(cases).read_text()).items():

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from isthmus_bridge._limits import INLINE_BYTES_MAX
+from isthmus_bridge.base.limits import INLINE_BYTES_MAX
 from isthmus_bridge.pickles.pickling import dump
 
 SQUARE: Any = np.arange(1_000_000.0).reshape(1000, 1000)

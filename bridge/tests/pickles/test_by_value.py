@@ -59,7 +59,7 @@ def test_tracebacks_name_the_file_and_line(one_python: Path, tmp_path: Path, rel
     program = tmp_path / "program.py"
     program.write_text(
         "import sys; sys.path.insert(0, sys.argv[2])\n"
-        "from isthmus_bridge import by_value\n"
+        "from isthmus_bridge.pickles import by_value\n"
         "def f():\n"
         "    return (lambda: 1 // 0)()\n"
         "open(sys.argv[1], 'wb').write(by_value.dumps(f))\n"

@@ -13,7 +13,7 @@ import pyarrow as pa
 import pytest
 from numpy.lib.stride_tricks import as_strided, sliding_window_view
 
-from isthmus_bridge import mapped
+from isthmus_bridge.pickles import mapped
 from isthmus_bridge.pickles.pickling import dump, dump_by_value
 
 ROWS = 200_000

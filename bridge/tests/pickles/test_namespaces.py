@@ -14,10 +14,10 @@ from unittest import mock
 
 import pytest
 
-from isthmus_bridge import by_value
-from isthmus_bridge.calls import PICKLE, Functions, load_arguments
+from isthmus_bridge.pickles import by_value
 from isthmus_bridge.pickles.marks import mark
-from isthmus_bridge.runtime.setup import Setups
+from isthmus_bridge.tasks.calls import PICKLE, Functions, load_arguments
+from isthmus_bridge.tasks.setup import Setups
 
 numbers = itertools.count(1)
 

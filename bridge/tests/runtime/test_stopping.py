@@ -15,7 +15,7 @@ from executor_driver import Executor
 from kit import unfinished
 from kit.cluster import eventually
 
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
 CLIENT_REQUEST, EXECUTION_TIMEOUT = 12, 11
 

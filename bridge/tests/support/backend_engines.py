@@ -16,12 +16,14 @@ from kit.cluster import BINARY, Cluster, children_of, descendants_of
 from kit.needs import require
 from kit.ports import free_port
 
-from isthmus_bridge.backends import celery_task, following, ray_local
+from isthmus_bridge.backends import following
 from isthmus_bridge.backends.base import Backend
-from isthmus_bridge.backends.celery import CeleryBackend
-from isthmus_bridge.backends.dask import DaskBackend
 from isthmus_bridge.backends.futures import FuturesBackend
-from isthmus_bridge.backends.ray import HEAD_ENVIRONMENT, RayBackend
+from isthmus_bridge.engines.celery import task as celery_task
+from isthmus_bridge.engines.celery.backend import CeleryBackend
+from isthmus_bridge.engines.dask.backend import DaskBackend
+from isthmus_bridge.engines.ray import local as ray_local
+from isthmus_bridge.engines.ray.backend import HEAD_ENVIRONMENT, RayBackend
 
 SECONDS = 60.0
 

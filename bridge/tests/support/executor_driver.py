@@ -22,7 +22,7 @@ from typing import Any
 
 from kit.cluster import RELEASE
 
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
 ROOT = Path(__file__).resolve().parents[3]
 BRIDGE = ROOT / "bridge" / "src" / "isthmus_bridge"

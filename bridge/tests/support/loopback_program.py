@@ -154,7 +154,7 @@ def benchmarks() -> Iterator[list[str]]:
 
 @contextlib.contextmanager
 def tpu() -> Iterator[list[str]]:
-    from isthmus_bridge.backends import ray_local
+    from isthmus_bridge.engines.ray import local as ray_local
 
     ray_local.require_token()
     ray_local.confine()

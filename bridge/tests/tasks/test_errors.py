@@ -12,11 +12,11 @@ from typing import Any
 
 import pytest
 
-from isthmus_bridge import calls, neutral, results
-from isthmus_bridge._limits import EXCEPTION_BASES_MAX
-from isthmus_bridge.chunks import run_neutral_chunk
-from isthmus_bridge.errors import describe
-from isthmus_bridge.values import columns
+from isthmus_bridge.base.limits import EXCEPTION_BASES_MAX
+from isthmus_bridge.tasks import calls, results
+from isthmus_bridge.tasks.chunks import run_neutral_chunk
+from isthmus_bridge.tasks.errors import describe
+from isthmus_bridge.values import columns, neutral
 
 
 class TwoArgumentsError(Exception):
@@ -225,7 +225,7 @@ def test_a_local_exception_class() -> None:
 def test_an_exception_class_of_the_main_module_is_pickled_by_value() -> None:
     program = (
         "import sys; sys.path.insert(0, sys.argv[1])\n"
-        "from isthmus_bridge.errors import describe\n"
+        "from isthmus_bridge.tasks.errors import describe\n"
         "class E(Exception):\n"
         "    def __init__(self, a, b):\n"
         "        super().__init__(f'{a}{b}')\n"
@@ -301,7 +301,7 @@ def test_neutral_chunks_report_failures() -> None:
 def test_an_exception_with_a_deep_traceback_keeps_its_class_beside_tblib() -> None:
     program = """
 import pickle, tblib.pickling_support
-from isthmus_bridge.errors import describe
+from isthmus_bridge.tasks.errors import describe
 tblib.pickling_support.install()
 def endless(): endless()
 try:

@@ -11,8 +11,10 @@ import executor_driver as driver
 import pytest
 from executor_driver import NEUTRAL, PICKLE, RAW, Executor, Payload, pickled
 
-from isthmus_bridge import chunks, dependencies, neutral
-from isthmus_bridge.errors import Failure
+from isthmus_bridge.pickles import dependencies
+from isthmus_bridge.tasks import chunks
+from isthmus_bridge.tasks.errors import Failure
+from isthmus_bridge.values import neutral
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

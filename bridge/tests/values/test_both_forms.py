@@ -9,8 +9,8 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from isthmus_bridge import neutral, sources
-from isthmus_bridge.pickles import pickling
+from isthmus_bridge.pickles import pickling, sources
+from isthmus_bridge.values import neutral
 from isthmus_bridge.values.both_forms import load_result, result_pieces, with_neutral_form
 
 #: `(1, 2)` in version 1 of each format. Batches, queues and journals keep these.

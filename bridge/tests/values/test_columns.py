@@ -11,9 +11,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from isthmus_bridge.neutral import NeutralError
 from isthmus_bridge.values import columns
 from isthmus_bridge.values.columns import packed, unpacked
+from isthmus_bridge.values.neutral import NeutralError
 
 VECTORS = Path(__file__).resolve().parents[3] / "Tests" / "Swift/Base/WireTests" / "Vectors"
 CASES = json.loads((VECTORS / "column.json").read_text())

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pickle
 from typing import Any
 
-from isthmus_bridge import neutral
-from isthmus_bridge.errors import Failure, describe
+from isthmus_bridge.tasks.errors import Failure, describe
+from isthmus_bridge.values import neutral
 from isthmus_bridge.values.exception_fields import FIELDS_BYTES_MAX, FIELDS_MAX
 
 

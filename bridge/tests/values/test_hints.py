@@ -25,8 +25,8 @@ from numpy.typing import NDArray
 from typing_extensions import NotRequired, TypeAliasType, TypedDict, Unpack
 
 import isthmus
-from isthmus_bridge import neutral
-from isthmus_bridge.hints import bind, build
+from isthmus_bridge.values import neutral
+from isthmus_bridge.values.hints import bind, build
 
 if TYPE_CHECKING:
     from pathlib import PurePosixPath

@@ -11,7 +11,7 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from isthmus_bridge._limits import LAYOUTS_MAX
+from isthmus_bridge.base.limits import LAYOUTS_MAX
 from isthmus_bridge.pickles.pickling import dump
 from isthmus_bridge.values import layouts
 

@@ -19,9 +19,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from isthmus_bridge import neutral
-from isthmus_bridge.neutral import NeutralArray, NeutralError, pack, unpack
-from isthmus_bridge.values import both_forms
+from isthmus_bridge.values import both_forms, neutral
+from isthmus_bridge.values.neutral import NeutralArray, NeutralError, pack, unpack
 
 VECTORS = Path(__file__).resolve().parents[3] / "Tests" / "Swift/Base/WireTests" / "Vectors"
 MALFORMED = [case for case in json.loads((VECTORS / "malformed.json").read_text()) if case["of"] == "neutral"]

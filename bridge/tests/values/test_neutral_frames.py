@@ -9,7 +9,7 @@ import polars as pl
 import pyarrow as pa
 import pytest
 
-from isthmus_bridge.neutral import NeutralError, pack, unpack
+from isthmus_bridge.values.neutral import NeutralError, pack, unpack
 
 DAY, NOON = date(2024, 2, 29), datetime(2024, 2, 29, 12, tzinfo=timezone.utc)
 COLUMNS = {

@@ -18,16 +18,16 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from ._base import backend_check as _backend_check  # noqa: F401 - it has to run before the other modules
-from ._batches import Batch
-from ._code.report import RestartReport
-from ._current_client import choose_client, current, dask_get, get_client
-from ._link.output import show_output
-from ._memory import StoreMemory
-from ._outcomes import Outcome, Output
-from ._progress import progress
-from ._running_task import RunningTask, get_devices, get_task
-from ._signatures.calls import as_completed, wait
-from ._task import Node, TaskFunction, task
+from ._client.current_client import choose_client, current, dask_get, get_client
+from ._session.link.output import show_output
+from ._tasks.batches import Batch
+from ._tasks.memory import StoreMemory
+from ._tasks.progress import progress
+from ._tasks.running_task import RunningTask, get_devices, get_task
+from ._tasks.shipping.report import RestartReport
+from ._tasks.signatures.calls import as_completed, wait
+from ._tasks.task import Node, TaskFunction, task
+from ._values.outcomes import Outcome, Output
 from .client import Client, TaskView
 from .errors import (
     ActorEnded,
@@ -76,11 +76,7 @@ if TYPE_CHECKING:
     from ._actors.listing import ActorStatus
     from ._actors.pool import ActorPool
     from ._actors.serving import UNORDERED, PoolStatus, Serving
-    from ._cache.cache import Cache
-    from ._code.stale import StaleCodeWarning
-    from ._code.written import fetch_files, fetch_files_async
-    from ._command import Command, CommandFailed, CommandResult, command
-    from ._completion_async import as_completed_async, wait_async
+    from ._services.cache.cache import Cache
     from ._services.confirmation import Confirmation
     from ._services.consumer import Consumer
     from ._services.counters import Counter, Event
@@ -99,8 +95,12 @@ if TYPE_CHECKING:
     from ._services.nodes import NodeInfo
     from ._services.queues import Queue, QueueStatus
     from ._services.schedules import Schedule, ScheduleStatus
+    from ._services.streams.stream import Stream
     from ._services.topics import Subscription, Topic
-    from ._streams.stream import Stream
+    from ._tasks.completion_async import as_completed_async, wait_async
+    from ._tasks.shipping.stale import StaleCodeWarning
+    from ._tasks.shipping.written import fetch_files, fetch_files_async
+    from ._values.command import Command, CommandFailed, CommandResult, command
 
 _register_with_joblib()
 
@@ -253,18 +253,18 @@ _OF_PARTS = {
     "PoolStatus": "_actors.serving",
     "Serving": "_actors.serving",
     "UNORDERED": "_actors.serving",
-    "Cache": "_cache.cache",
+    "Cache": "_services.cache.cache",
     "NodeInfo": "_services.nodes",
-    "Command": "_command",
-    "CommandFailed": "_command",
-    "CommandResult": "_command",
-    "StaleCodeWarning": "_code.stale",
-    "Stream": "_streams.stream",
-    "as_completed_async": "_completion_async",
-    "command": "_command",
-    "fetch_files": "_code.written",
-    "fetch_files_async": "_code.written",
-    "wait_async": "_completion_async",
+    "Command": "_values.command",
+    "CommandFailed": "_values.command",
+    "CommandResult": "_values.command",
+    "StaleCodeWarning": "_tasks.shipping.stale",
+    "Stream": "_services.streams.stream",
+    "as_completed_async": "_tasks.completion_async",
+    "command": "_values.command",
+    "fetch_files": "_tasks.shipping.written",
+    "fetch_files_async": "_tasks.shipping.written",
+    "wait_async": "_tasks.completion_async",
 }
 
 if not TYPE_CHECKING:  # type checkers would accept any name

@@ -13,11 +13,11 @@ def main() -> None:
     """Replace this process by the executable, so that it gets the signals and sets the exit code."""
     if sys.argv[1:2] == ["doctor"] and not any(word.startswith("--python") for word in sys.argv):
         # It needs no executable, which an installation may lack.
-        from ._doctor.command import main as doctor
+        from ._commands.doctor.command import main as doctor
 
         sys.exit(doctor(sys.argv[2:]))
     if sys.argv[1:2] == ["run"] and not any(word.startswith("--python") for word in _own(sys.argv)):
-        from ._run.command import main as run
+        from ._commands.run.command import main as run
 
         sys.exit(run(sys.argv[2:]))
     try:

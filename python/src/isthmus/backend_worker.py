@@ -27,9 +27,9 @@ from isthmus_bridge.backends.loading import load
 from isthmus_bridge.drivers.limits import SLOTS_VARIABLE
 from isthmus_bridge.runtime import path_order
 
-from ._backend_worker.channel import SchedulerChannel
-from ._backend_worker.drivers import DriverWorker
 from ._base import limits
+from ._engines.backend_worker.channel import SchedulerChannel
+from ._engines.backend_worker.drivers import DriverWorker
 from ._protocol import wire
 from ._transport.addresses import check_address, needs_keys, search_at
 from ._transport.keys import read_keys

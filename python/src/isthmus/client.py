@@ -6,9 +6,10 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar, cast
 
-from . import _batches, _memory
 from ._base import import_guard as _import_guard
+from ._base.current import offer
 from ._base.durations import Duration
+from ._base.hyperlink import html_table
 from ._base.threaded import awaitable, request
 from ._client import arguments as _arguments
 from ._client import process_events as _process_events
@@ -16,16 +17,16 @@ from ._client.arguments import Durability
 from ._client.embedded import Cluster, during_start
 from ._client.hosted import check_host
 from ._client.lifetime import ClosableView
+from ._client.methods import services as _services
 from ._client.view import View
-from ._code.files import Module
-from ._code.nested import tenant_at
-from ._code.report import RestartReport
-from ._code.shipment import shipment_of
-from ._completion import gather
-from ._current import offer
-from ._hyperlink import html_table
-from ._methods import services as _services
 from ._protocol.wire_fields import check_text
+from ._tasks import batches as _batches
+from ._tasks import memory as _memory
+from ._tasks.completion import gather
+from ._tasks.shipping.files import Module
+from ._tasks.shipping.nested import tenant_at
+from ._tasks.shipping.report import RestartReport
+from ._tasks.shipping.shipment import shipment_of
 from ._transport.addresses import joined
 from ._transport.keys import read_keys
 from .future import Future
@@ -343,7 +344,7 @@ class Client(ClosableView):
 
     async def gather_async(self, futures: Any, timeout: Duration | None = None) -> Any:
         """Like `gather`, without blocking the event loop. If this is cancelled, the tasks go on."""
-        from ._completion_async import gather_async
+        from ._tasks.completion_async import gather_async
 
         return await gather_async(futures, timeout)
 

@@ -10,7 +10,7 @@ from concurrent.futures import TimeoutError as FutureTimeoutError  # differs fro
 from concurrent.futures.process import BrokenProcessPool
 from pickle import PicklingError
 
-from isthmus_bridge.base_error import IsthmusError as IsthmusError  # noqa: PLC0414 - it is exported
+from isthmus_bridge.base.exceptions import IsthmusError as IsthmusError  # noqa: PLC0414 - it is exported
 
 
 class ClusterError(IsthmusError):

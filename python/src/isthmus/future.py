@@ -14,17 +14,14 @@ from concurrent.futures import InvalidStateError
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, PENDING, RUNNING
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from isthmus_bridge.dependencies import dependency
+from isthmus_bridge.pickles.dependencies import dependency
 
-from . import _outcomes as outcomes
-from ._awaiting import ASYNCIO, await_value, goes_on
 from ._base.durations import Duration, in_seconds
-from ._future_internals import FutureInternals
-from ._future_owner import Owner, debugging, run_callbacks
-from ._hyperlink import html_table
-from ._pickling import packing as pickling
-from ._pickling.kept import Input
-from ._task_table import (
+from ._base.hyperlink import html_table
+from ._session.awaiting import ASYNCIO, await_value, goes_on
+from ._session.future_internals import FutureInternals
+from ._session.future_owner import Owner, debugging, run_callbacks
+from ._session.task_table import (
     NOTHING,
     PICKLED,
     RAW,
@@ -35,6 +32,9 @@ from ._task_table import (
     has_failed,
     outcome_lock,
 )
+from ._values import outcomes
+from ._values.pickling import packing as pickling
+from ._values.pickling.kept import Input
 
 T = TypeVar("T")
 
@@ -50,7 +50,7 @@ class Future(FutureInternals[T], pickling.Dependency):
 
     def __init__(self, owner: Owner, size: int, function: Any = None, arguments: Any = "actor") -> None:
         self._owner = owner
-        # For `replay`, until the outcome overwrites them; see `_pickling.kept`.
+        # For `replay`, until the outcome overwrites them; see `_values.pickling.kept`.
         self._head = function
         self._data = arguments
         self.sequence = 0

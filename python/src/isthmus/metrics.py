@@ -14,9 +14,9 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, TypeVar
 
-from isthmus_bridge import _limits as limits
-from isthmus_bridge.instruments import Counter, Gauge, Histogram, Instrument, Labels, Timer, find
-from isthmus_bridge.runtime.metric_reports import reporter
+from isthmus_bridge.base import limits
+from isthmus_bridge.tasks.instruments import Counter, Gauge, Histogram, Instrument, Labels, Timer, find
+from isthmus_bridge.tasks.metric_reports import reporter
 
 __all__ = ["Counter", "Gauge", "Histogram", "Timer", "counter", "flush", "gauge", "histogram", "timer"]
 

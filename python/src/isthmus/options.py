@@ -8,11 +8,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, Final, Literal, NamedTuple, TypedDict, get_args
 
-from . import _requirements as requirements
 from ._base import limits
 from ._base.durations import Duration, checked_seconds, in_seconds
 from ._protocol.wire import FieldValue
 from ._protocol.wire_fields import check_text
+from ._values import requirements
 from .errors import LimitExceeded
 
 #: The protocol represents milliseconds in 32 bits.
@@ -322,7 +322,7 @@ def _checked_cache(cache: object, backend: str | None) -> bool | str:
     path = os.fspath(cache) if isinstance(cache, (str, os.PathLike)) else None
     if not isinstance(path, str):
         raise TypeError(f"cache is True, False or the path of a directory, not {cache!r}")
-    from isthmus_bridge.files.names import is_url, text_of
+    from isthmus_bridge.runtime.files.names import is_url, text_of
 
     if is_url(path := text_of(path)):
         if path.lower().startswith(("http:", "https:", "redis:", "rediss:", "tcp:")):

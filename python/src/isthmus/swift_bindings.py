@@ -13,7 +13,7 @@ from dataclasses import replace
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeAlias, TypedDict, TypeVar
 
-from isthmus_bridge import hints
+from isthmus_bridge.values import hints
 
 from ._actors.creation import Settings
 from ._actors.handle import Actor
@@ -21,9 +21,9 @@ from ._actors.pool import ActorPool
 from ._actors.pool_handle import PoolHandle
 from ._actors.queueing.futures import BatchedFuture, QueuedFuture
 from ._base.durations import Duration
-from ._methods.actors import recipe_of
-from ._streams.stream import Stream
-from ._task_table import VALUE
+from ._client.methods.actors import recipe_of
+from ._services.streams.stream import Stream
+from ._session.task_table import VALUE
 from .errors import ResultNotLoadable
 from .future import Future
 from .options import swift

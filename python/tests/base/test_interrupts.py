@@ -16,7 +16,7 @@ import pytest
 from signal_injector import SignalInjector
 
 from isthmus import Client, Future
-from isthmus._task_table import outcome_lock
+from isthmus._session.task_table import outcome_lock
 
 if TYPE_CHECKING:
     from client_support import StandIns

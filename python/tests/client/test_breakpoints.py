@@ -268,7 +268,7 @@ def test_another_client_cannot_answer(run, remote):
     from isthmus._services import call, handle, steps
 
     terminal = run('print("value", client.submit(f, 1).result())')
-    converse(terminal, "from isthmus_bridge.debugging.channel import _answers; print(*_answers)")
+    converse(terminal, "from isthmus_bridge.runtime.debugging.channel import _answers; print(*_answers)")
     number = terminal.until(PROMPT).split()[-1]
     calls = handle.calls_of(remote.client(), "debugging")
     body = call_body("debugging", "answer", number, handle.packed({"text": "x = 100\n"}))

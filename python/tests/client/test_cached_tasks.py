@@ -20,8 +20,8 @@ import pytest
 
 import isthmus
 from isthmus import Client, Future, TaskView
-from isthmus_bridge import engine_calls
-from isthmus_bridge.cached_calls import CachedFunction
+from isthmus_bridge.runtime import engine_calls
+from isthmus_bridge.tasks.cached_calls import CachedFunction
 
 
 def stamp(*_: Any, **__: Any) -> str:

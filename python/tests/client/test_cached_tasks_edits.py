@@ -18,10 +18,10 @@ from kit.cluster import eventually
 
 from isthmus import Client
 from isthmus.ml import Pipeline
-from isthmus_bridge.cached import entries, libraries
-from isthmus_bridge.cached.directory import Directory
-from isthmus_bridge.cached.keys import KeyHasher
-from isthmus_bridge.cached.values import encoded
+from isthmus_bridge.tasks.cached import entries, libraries
+from isthmus_bridge.tasks.cached.directory import Directory
+from isthmus_bridge.tasks.cached.keys import KeyHasher
+from isthmus_bridge.tasks.cached.values import encoded
 
 
 class Project:
@@ -273,7 +273,7 @@ def test_a_library_is_what_has_a_distribution(tmp_path: Path) -> None:
 
 TENSORS = """
 import torch
-from isthmus_bridge.cached.roots import RootHasher
+from isthmus_bridge.tasks.cached.roots import RootHasher
 
 def keys():
     torch.manual_seed(0)

@@ -16,9 +16,9 @@ from typing import Any
 import pytest
 
 from isthmus import Client
-from isthmus_bridge.cached import inputs
-from isthmus_bridge.cached.entries import Entry
-from isthmus_bridge.cached.watching import Watch
+from isthmus_bridge.tasks.cached import inputs
+from isthmus_bridge.tasks.cached.entries import Entry
+from isthmus_bridge.tasks.cached.watching import Watch
 
 
 def readers() -> dict[str, Callable[[Path], tuple[Any, ...]]]:

@@ -21,10 +21,10 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from isthmus_bridge.cached import entries, libraries
-from isthmus_bridge.cached.directory import Directory
-from isthmus_bridge.cached.keys import KeyHasher
-from isthmus_bridge.cached.values import UnhashableError
+from isthmus_bridge.tasks.cached import entries, libraries
+from isthmus_bridge.tasks.cached.directory import Directory
+from isthmus_bridge.tasks.cached.keys import KeyHasher
+from isthmus_bridge.tasks.cached.values import UnhashableError
 
 STORED = Path(__file__).parent / "cached_results"
 KEY = "ab" * 32
@@ -189,7 +189,7 @@ def test_other_edits_do_not(old: str, new: str) -> None:
 
 def test_keys_are_the_same_in_other_processes() -> None:
     script = PROGRAM + (
-        "from isthmus_bridge.cached.keys import KeyHasher\n"
+        "from isthmus_bridge.tasks.cached.keys import KeyHasher\n"
         "hasher = KeyHasher(); hasher.add([('', f)]); print(hasher.digest().hex())"
     )
     found = {

@@ -8,9 +8,10 @@ from typing import Any
 import pytest
 
 import isthmus
-from isthmus import Client, _outcomes
+from isthmus import Client
 from isthmus._protocol import wire
-from isthmus_bridge.results import Detailed
+from isthmus._values import outcomes
+from isthmus_bridge.tasks.results import Detailed
 
 
 def stamp(_: Any) -> str:
@@ -30,8 +31,8 @@ def test_first_hits_are_not_decoded_in_the_general_form(
     computed = list(cluster.options(cache=True).map(stamp, arguments))
     with Client(cluster.address) as new:
         view, decoded = new.options(cache=True), []
-        decode = _outcomes.decode
-        monkeypatch.setattr(_outcomes, "decode", lambda raw: decoded.append(raw) or decode(raw))
+        decode = outcomes.decode
+        monkeypatch.setattr(outcomes, "decode", lambda raw: decoded.append(raw) or decode(raw))
         futures = [view.submit(stamp, argument) for argument in arguments]
         if is_watched:
             isthmus.wait(futures)

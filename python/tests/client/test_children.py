@@ -15,7 +15,7 @@ from kit.cluster import eventually
 from kit.interpreters import PYTHONS
 
 from isthmus import Client
-from isthmus_bridge import sources
+from isthmus_bridge.pickles import sources
 
 
 def run(python: str | Path, *arguments: str) -> None:

@@ -9,7 +9,12 @@ import textwrap
 from pathlib import Path
 
 #: They take long to import, and a cluster can start without them.
-FOR_A_SESSION = ["isthmus._engine.engine", "isthmus._graph", "isthmus._map", "isthmus._submitter"]
+FOR_A_SESSION = [
+    "isthmus._session.threads.engine",
+    "isthmus._engines.dask",
+    "isthmus._tasks.maps",
+    "isthmus._submitter",
+]
 FOR_FEATURES = ["asyncio", "difflib", "html", "isthmus._services"]
 
 #: Calls `during_import` of the program when the first client begins to import the engine.
@@ -17,7 +22,7 @@ HOOK = """
 import sys
 class Hook:
     def find_spec(self, name, *_):
-        if name == "isthmus._engine.engine":
+        if name == "isthmus._session.threads.engine":
             sys.meta_path.remove(self)
             during_import()
 sys.meta_path.insert(0, Hook())

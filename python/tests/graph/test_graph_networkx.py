@@ -12,7 +12,7 @@ import networkx as nx
 import pytest
 from graph_support import close, random_graph
 
-from isthmus import _current
+from isthmus._base import current as _current
 from isthmus.graph import from_networkx
 from isthmus.graph._networkx import backend
 from isthmus_networkx import FUNCTIONS

@@ -10,9 +10,9 @@ import pytest
 from client_support import ROOT
 
 import isthmus
-from isthmus_bridge import oldest
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.loading import load
+from isthmus_bridge.base import oldest
 
 
 def test_the_table_has_what_the_package_declares() -> None:

@@ -137,7 +137,9 @@ def test_each_source_gives_a_whole_wheel(repository: Path, tmp_path: Path, way: 
     files = wheel_of(source, tmp_path)
     shipped = {name for name in files if name.startswith("isthmus/bin/")}
     assert shipped == {f"isthmus/bin/{name}" for name in (*NAMES, KERNELS)}
-    assert {"isthmus/client.py", "isthmus_bridge/executor.py", f"{INFO}/licenses/LICENSE"} <= set(files)
+    assert {"isthmus/client.py", "isthmus_bridge/executors/main_loop.py", f"{INFO}/licenses/LICENSE"} <= set(
+        files
+    )
     assert f"isthmus-{isthmus.__version__}.data/scripts/isthmus" in files
     page = {path.name for path in (ROOT / "python/src/isthmus/viz/_tiles/page").iterdir()}
     assert {f"isthmus/viz/_tiles/page/{name}" for name in page | {"index.html"}} <= set(files)

@@ -102,7 +102,7 @@ def test_tasks_get_the_libstdcxx_of_a_conda_environment(tmp_path: Path) -> None:
 LAZY_ANNOTATIONS = """
 import dataclasses, functools, typing
 import isthmus
-from isthmus_bridge import by_value
+from isthmus_bridge.pickles import by_value
 
 @dataclasses.dataclass
 class Data:
@@ -154,7 +154,7 @@ def test_lazy_annotations_of_a_script(tmp_path: Path) -> None:
 INTERRUPTS = """
 import os
 import isthmus
-from isthmus._task_table import outcome_lock
+from isthmus._session.task_table import outcome_lock
 from signal_injector import SignalInjector
 
 def interrupt(_):

@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from isthmus._outcomes import value_of
 from isthmus._protocol import attempt_records as records
 from isthmus._protocol import client_records, wire
 from isthmus._protocol import transfer_records as transfers
 from isthmus._protocol.small_submit import linked_submit, pack_submit
 from isthmus._transport.pieces import split
+from isthmus._values.outcomes import value_of
 
 FOLDER = Path(__file__).resolve().parents[3] / "Tests" / "Swift/Base/WireTests" / "Vectors"
 Case = dict[str, Any]

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from isthmus import CacheUnavailable
-from isthmus._cache import link, units
-from isthmus._cache.waiting import run
+from isthmus._services.cache import link, units
+from isthmus._services.cache.waiting import run
 
 
 @pytest.mark.parametrize(

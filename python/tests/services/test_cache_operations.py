@@ -22,7 +22,7 @@ import pytest
 from client_support import eventually
 
 import isthmus
-from isthmus._cache import line, units
+from isthmus._services.cache import line, units
 
 ORDERED = ["strong", "sequential", "weak"]
 LEVELS = [*ORDERED, "eventual"]

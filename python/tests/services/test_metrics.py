@@ -10,8 +10,9 @@ import pytest
 
 from isthmus import metrics
 from isthmus._base import limits
-from isthmus_bridge import instruments, neutral
-from isthmus_bridge.runtime.metric_reports import Reporter
+from isthmus_bridge.tasks import instruments
+from isthmus_bridge.tasks.metric_reports import Reporter
+from isthmus_bridge.values import neutral
 
 
 @pytest.fixture(autouse=True)

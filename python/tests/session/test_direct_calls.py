@@ -334,7 +334,7 @@ import isthmus, os, pathlib, sys
 from direct_support import *
 client = isthmus.Client({servers.address!r}, lease=3)
 client.submit(abs, 1).result()
-assert "isthmus._direct" not in sys.modules
+assert "isthmus._session.direct" not in sys.modules
 log = client.get_actor({logs["serial"].actor_id!r})
 line = warm(log.do)
 if not os.fork():

@@ -153,7 +153,7 @@ def test_the_calls_of_a_durable_session_are_not_direct(servers, tmp_path):
 
 
 def test_polling_a_future_does_not_wait_for_the_next_report(monkeypatch):
-    monkeypatch.setattr("isthmus._direct.limits.REPORT_SECONDS", 10 * WAIT)
+    monkeypatch.setattr("isthmus._session.direct.limits.REPORT_SECONDS", 10 * WAIT)
     with isthmus.Client(slots=1) as client:
         eventually(direct(client.actor(Log).do).done, "the answer is read")
 

@@ -17,7 +17,7 @@ from client_support import eventually, finished, program
 import isthmus
 from isthmus import Client
 from isthmus._base import limits
-from isthmus._task_table import UNFETCHED, is_unfetched, settle
+from isthmus._session.task_table import UNFETCHED, is_unfetched, settle
 
 LARGE = 8 * limits.VALUE_BYTES_UNASKED_MAX
 
@@ -88,7 +88,7 @@ def test_a_callback_that_is_added_while_the_outcome_arrives_waits_for_the_value(
             future.add_done_callback(lambda done: lacks_value.put(is_unfetched(done)))
         return settle(future, head, data, stage, state)
 
-    monkeypatch.setattr("isthmus._link.receiving.settle", add_and_settle)
+    monkeypatch.setattr("isthmus._session.link.receiving.settle", add_and_settle)
     cluster.submit(bytes, LARGE)
     assert lacks_value.get(timeout=30) is False
 

@@ -100,8 +100,8 @@ def test_no_lock_survives_a_fork(stand_ins: StandIns, tmp_path: Path) -> None:
             warnings.simplefilter("ignore")
             import client_tasks as tasks
             import cloudpickle.cloudpickle
-            from isthmus._task_table import outcome_lock
-            from isthmus_bridge import classes
+            from isthmus._session.task_table import outcome_lock
+            from isthmus_bridge.pickles import classes
             from isthmus import Client, ForkedClientError
             from isthmus._client.process_events import leaving
             class Box: pass

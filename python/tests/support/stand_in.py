@@ -33,9 +33,9 @@ from typing import Any
 import zmq
 
 from isthmus._protocol import wire
-from isthmus_bridge import dependencies as bridge
-from isthmus_bridge import neutral
-from isthmus_bridge.errors import describe
+from isthmus_bridge.pickles import dependencies as bridge
+from isthmus_bridge.tasks.errors import describe
+from isthmus_bridge.values import neutral
 
 logger = logging.getLogger("stand-in")
 SUBMIT = struct.Struct("<QIIIBBH")

@@ -14,7 +14,7 @@ from client_support import eventually
 
 import isthmus
 from isthmus import Client
-from isthmus._graph import limits
+from isthmus._engines.dask import limits
 
 
 def test_keys_at_any_depth_are_replaced_by_values(client: Client) -> None:

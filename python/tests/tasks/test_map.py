@@ -21,9 +21,9 @@ import pytest
 from client_support import StandIns, eventually
 
 from isthmus import Client, LimitExceeded
-from isthmus._map.copies import separated
-from isthmus._map.limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_CHUNKS_MAX, LOOKAHEAD_ELEMENTS_MAX
-from isthmus._map.pace import Pace
+from isthmus._tasks.maps.copies import separated
+from isthmus._tasks.maps.limits import LOOKAHEAD_BYTES_MAX, LOOKAHEAD_CHUNKS_MAX, LOOKAHEAD_ELEMENTS_MAX
+from isthmus._tasks.maps.pace import Pace
 
 WAIT = 30.0
 INPUTS: list[Callable[[int], Iterable[int]]] = [range, lambda count: (n for n in range(count))]

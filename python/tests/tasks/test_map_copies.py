@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 from isthmus import Client, NotSerializable
-from isthmus._map.pace import Pace
+from isthmus._tasks.maps.pace import Pace
 
 CALLS = 40
 

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from isthmus._map import pace
+from isthmus._tasks.maps import pace
 
 
 @pytest.fixture

@@ -24,7 +24,7 @@ from client_support import eventually
 import isthmus
 from isthmus import CannotReplay, Client, Future, hooks
 from isthmus._base import limits
-from isthmus._pickling.kept import Budget
+from isthmus._values.pickling.kept import Budget
 
 
 def only_here(
@@ -217,7 +217,7 @@ def work(step, divisor):
     return level / divisor
 with isthmus.Client(sys.argv[1], initializer=int) as client:
     futures = [client.submit(work, deepen, client.submit(int)) for _ in range(3)]
-assert "isthmus._replay" not in sys.modules
+assert "isthmus._tasks.replay" not in sys.modules
 level = 10
 try:
     futures[-1].replay()

@@ -18,7 +18,7 @@ import pytest
 
 from isthmus import Client, Future, LimitExceeded, NotSerializable, swift
 from isthmus._base import limits
-from isthmus_bridge import by_value
+from isthmus_bridge.pickles import by_value
 
 PROGRAM = """
 import functools, sys

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 import pytest
 
 from isthmus import Client
-from isthmus_bridge import by_value
-from isthmus_bridge._limits import CACHES_KEPT_MAX
+from isthmus_bridge.base.limits import CACHES_KEPT_MAX
+from isthmus_bridge.pickles import by_value
 
 PROGRAM = """
 import functools, os

@@ -25,7 +25,7 @@ from client_support import eventually, finished, program
 
 import isthmus
 from isthmus import Client
-from isthmus._graph.parts import Part
+from isthmus._engines.dask.parts import Part
 
 MEGABYTE = 1 << 20
 ARRAY: Any = np.arange(MEGABYTE // 8, dtype="f8")

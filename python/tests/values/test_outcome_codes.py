@@ -13,10 +13,10 @@ import pytest
 from kit.cluster import eventually
 
 import isthmus
-from isthmus import _outcomes as outcomes
 from isthmus._actors import creation
 from isthmus._protocol import wire
-from isthmus_bridge import neutral
+from isthmus._values import outcomes
+from isthmus_bridge.values import neutral
 
 WAIT = 30.0
 ROOT = Path(__file__).resolve().parents[3]

@@ -8,7 +8,7 @@ import enum
 import random
 
 import isthmus
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
 SCALARS = [
     None,

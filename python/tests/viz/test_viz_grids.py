@@ -116,7 +116,7 @@ def test_each_source_gives_the_counts_of_datashader_and_its_rows(source, tmp_pat
 
 
 def test_small_files_need_no_cluster(tmp_path, monkeypatch):
-    monkeypatch.setattr("isthmus._current.open_clients", list)
+    monkeypatch.setattr("isthmus._base.current.open_clients", list)
     scene = viz.points(files(tmp_path, cut(FRAME, 3, 2)))
     assert scene.client is None
     assert_array_equal(scene.aggregate(WIDTH, HEIGHT), oracle(FRAME))

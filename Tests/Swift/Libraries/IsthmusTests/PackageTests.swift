@@ -12,8 +12,8 @@ import Testing
 
     private static let compare = #"""
         import json, re, small
-        from isthmus._code.packages import request
-        from isthmus_bridge.shipping.sessions import tenants
+        from isthmus._tasks.shipping.packages import request
+        from isthmus_bridge.runtime.shipping.sessions import tenants
         both = tenants.current.packages, request(packages, *project or [None], modules)
         swift, python = (json.loads(re.sub(r'("changed"|"refresh"):\d+', r"\1:0", one)) for one in both)
         assert (swift, small.__version__) == (python, "1"), both

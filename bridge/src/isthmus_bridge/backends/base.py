@@ -11,13 +11,13 @@ import abc
 import json
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..base_error import IsthmusError
+from ..base.exceptions import IsthmusError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from isthmus_bridge.calls import Payload
-    from isthmus_bridge.results import Part
+    from isthmus_bridge.tasks.calls import Payload
+    from isthmus_bridge.tasks.results import Part
 
 __all__ = ["Backend", "BackendError", "Call", "CallId", "Function", "Health", "Options", "Outcome", "Setup"]
 

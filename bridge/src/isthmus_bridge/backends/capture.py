@@ -13,10 +13,10 @@ import threading
 from functools import partial
 from typing import Any
 
-from isthmus_bridge._limits import LOG_BYTES_PER_TASK_MAX
-from isthmus_bridge.calls import RAW
-from isthmus_bridge.results import LOG_PART, Part
+from isthmus_bridge.base.limits import LOG_BYTES_PER_TASK_MAX
 from isthmus_bridge.runtime import log_records
+from isthmus_bridge.tasks.calls import RAW
+from isthmus_bridge.tasks.results import LOG_PART, Part
 
 __all__ = ["begin", "end"]
 

@@ -14,15 +14,21 @@ from typing import NamedTuple
 __all__ = ["Package", "boot_text", "carried"]
 
 _HERE = Path(__file__).resolve().parent
-_EXECUTOR_MODULES = frozenset(
-    {"executor", "state", "builtin_names", "call_loading", "devices", "executor_start"}
-)
-"""Modules that only an executor needs."""
-_FOLDERS = ("tied", "pickles", "runtime", "shipping", "values")
-_BACKENDS = (
-    "__init__", "base", "capture", "hosting", "kept", "process_settings", "remote", "sessions",
-    "shared_imports",
-)  # fmt: skip
+_SENT = {
+    "": "cancellation otel",
+    "base": "*",
+    "runtime": "*",
+    "runtime/shipping": "*",
+    "pickles": "*",
+    "values": "*",
+    "tasks": "*",
+    "backends": "base capture hosting kept process_settings remote sessions shared_imports",
+    "engines": "",
+    "engines/celery": "calls",
+    "engines/dask": "p2p private_names settings shuffle whole_graphs writes",
+    "engines/ray": "calls private_names references",
+}
+"""The modules that calls need, by their folders. A star does not include the folders inside."""
 
 
 class Package(NamedTuple):
@@ -42,15 +48,12 @@ def boot_text() -> str:
 def carried() -> Package:
     """The packed code of this release. It is packed once per process."""
     sources = {}
-    for path in sorted(_HERE.parent.glob("*.py")):
-        if path.stem not in _EXECUTOR_MODULES:
-            name = "isthmus_bridge" if path.stem == "__init__" else f"isthmus_bridge.{path.stem}"
-            sources[name] = path.read_text(encoding="utf-8")
-    found = (path for folder in _FOLDERS for path in (_HERE.parent / folder).glob("*.py"))
-    in_folders = sorted(path for path in found if path.stem not in _EXECUTOR_MODULES)
-    for path in [_HERE / f"{stem}.py" for stem in _BACKENDS] + in_folders:
-        name = f"isthmus_bridge.{path.parent.name}" + f".{path.stem}" * (path.stem != "__init__")
-        sources[name] = path.read_text(encoding="utf-8")
+    for folder, stems in _SENT.items():
+        package = f"isthmus_bridge.{folder.replace('/', '.')}".rstrip(".")
+        for path in sorted((_HERE.parent / folder).glob("*.py")):
+            if stems == "*" or path.stem in ("__init__", *stems.split()):
+                name = package + f".{path.stem}" * (path.stem != "__init__")
+                sources[name] = path.read_text(encoding="utf-8")
     digest = hashlib.blake2b(json.dumps(sources).encode(), digest_size=8).hexdigest()
     spec = importlib.util.find_spec("cloudpickle")
     for path in sorted(Path((spec and spec.origin) or "").parent.glob("*.py")) if spec else ():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import references
+from isthmus_bridge.tasks import references
 
 if TYPE_CHECKING:
     from isthmus_bridge.backends.base import Call

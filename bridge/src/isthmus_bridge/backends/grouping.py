@@ -21,16 +21,16 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from isthmus_bridge import references
 from isthmus_bridge.backends import base, kept, remote
 from isthmus_bridge.backends.base import Backend, BackendError, Call, CallId, Health, Outcome
 from isthmus_bridge.backends.group import Group
-from isthmus_bridge.tied.dask_graphs import is_graph
+from isthmus_bridge.engines.dask.whole_graphs import is_graph
+from isthmus_bridge.tasks import references
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from isthmus_bridge.results import Part
+    from isthmus_bridge.tasks.results import Part
 
 __all__ = ["Group", "GroupingBackend"]
 

@@ -15,8 +15,8 @@ from multiprocessing.process import AuthenticationString  # type: ignore[attr-de
 from types import CodeType
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.engine_calls import ONLY_NATIVE
-from isthmus_bridge.runtime.children import adapt
+from isthmus_bridge.runtime.engine_calls import ONLY_NATIVE
+from isthmus_bridge.tasks.children import adapt
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from isthmus_bridge.backends.base import Call
-    from isthmus_bridge.calls import Payload
-    from isthmus_bridge.results import Part
+    from isthmus_bridge.tasks.calls import Payload
+    from isthmus_bridge.tasks.results import Part
 
 __all__ = ["BYTES_MIN", "Kept", "find", "replace"]
 

@@ -20,9 +20,8 @@ from importlib.metadata import entry_points
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import parse_qsl
 
-from isthmus_bridge import oldest
 from isthmus_bridge.backends.base import Backend, BackendError
-from isthmus_bridge.runtime import machine
+from isthmus_bridge.base import machine, oldest
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -125,7 +124,8 @@ def _builtin(address: Address) -> Backend:
     try:
         oldest.require(*_LIBRARIES.get(address.scheme, ()))
         # Only the adapter imports its engine, because it may have to prepare the environment before.
-        made: Backend = importlib.import_module(f"isthmus_bridge.backends.{address.scheme}").make(address)
+        place = "backends.futures" if address.scheme == "futures" else f"engines.{address.scheme}.backend"
+        made: Backend = importlib.import_module(f"isthmus_bridge.{place}").make(address)
     except ImportError as error:
         remedy = _BUILTIN[address.scheme]
         raise BackendError(

@@ -14,13 +14,13 @@ from _locale import LC_ALL, setlocale
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from isthmus_bridge.engine_calls import ONLY_NATIVE
+from isthmus_bridge.runtime.engine_calls import ONLY_NATIVE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from types import FrameType
 
-    from isthmus_bridge.engine_calls import EngineCall
+    from isthmus_bridge.runtime.engine_calls import EngineCall
 
 __all__ = ["Changes", "keeper"]
 

@@ -18,14 +18,15 @@ import time
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from isthmus_bridge import calls, engine_calls, references, results
-from isthmus_bridge._limits import INLINE_BYTES_MAX
 from isthmus_bridge.backends import base, capture, hosting, kept
 from isthmus_bridge.backends.process_settings import keeper
 from isthmus_bridge.backends.sessions import sessions
+from isthmus_bridge.base.limits import INLINE_BYTES_MAX
 from isthmus_bridge.cancellation import CANCELLED, TIMED_OUT, TaskCancelled
-from isthmus_bridge.namespaces import loading
-from isthmus_bridge.runtime.metric_reports import REPORT_PART, reporter
+from isthmus_bridge.pickles.namespaces import loading
+from isthmus_bridge.runtime import engine_calls
+from isthmus_bridge.tasks import calls, references, results
+from isthmus_bridge.tasks.metric_reports import REPORT_PART, reporter
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -6,17 +6,17 @@ from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.backends.process_settings import Changes, keeper
 from isthmus_bridge.backends.shared_imports import Variables, imports
-from isthmus_bridge.calls import Functions, load_arguments
-from isthmus_bridge.namespaces import loading
+from isthmus_bridge.pickles.namespaces import loading
 from isthmus_bridge.runtime import stale_imports
-from isthmus_bridge.runtime.setup import Setups, is_shipment
+from isthmus_bridge.tasks.calls import Functions, load_arguments
+from isthmus_bridge.tasks.setup import Setups, is_shipment
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from isthmus_bridge.backends.base import Function
-    from isthmus_bridge.calls import Payload
-    from isthmus_bridge.errors import Failure
+    from isthmus_bridge.tasks.calls import Payload
+    from isthmus_bridge.tasks.errors import Failure
 
 __all__ = ["Session", "sessions"]
 

@@ -20,11 +20,11 @@ import pkgutil
 from collections import abc
 from typing import Any, Final
 
-from isthmus_bridge.hints import records
-from isthmus_bridge.hints.builders import COLLECTIONS, MAPPINGS, builder_of
-from isthmus_bridge.hints.forms import ANY, FIXED, LITERAL, NONE, Hint, union
-from isthmus_bridge.hints.limits import CACHED_MAX
-from isthmus_bridge.hints.misfits import Misfit, expected
+from isthmus_bridge.values.hints import records
+from isthmus_bridge.values.hints.builders import COLLECTIONS, MAPPINGS, builder_of
+from isthmus_bridge.values.hints.forms import ANY, FIXED, LITERAL, NONE, Hint, union
+from isthmus_bridge.values.hints.limits import CACHED_MAX
+from isthmus_bridge.values.hints.misfits import Misfit, expected
 
 _parsed = functools.lru_cache(CACHED_MAX)(ast.literal_eval)
 #: What a hint allows besides its own class.

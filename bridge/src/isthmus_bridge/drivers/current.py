@@ -40,7 +40,7 @@ class Shipped(NamedTuple):
 
 def adapter() -> Any:
     """The module for this engine. It has `install()` for a driver, and `clean_up(name, notes)`."""
-    return importlib.import_module(f"isthmus_bridge.drivers.of_{os.environ[ENGINE]}")
+    return importlib.import_module(f"isthmus_bridge.engines.{os.environ[ENGINE]}.driver.adapter")
 
 
 def name() -> str:

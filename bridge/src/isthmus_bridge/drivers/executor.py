@@ -14,19 +14,21 @@ import time
 from typing import TYPE_CHECKING, Any, Final
 
 import _isthmus
-from isthmus_bridge import endings, executor, state
-from isthmus_bridge.debugging import script_relay
+from isthmus_bridge.base import client_features
 from isthmus_bridge.drivers import current, limits, notes, run_folder, written
-from isthmus_bridge.runtime import client_features, finalization
-from isthmus_bridge.shipping.modules import MODULES, WORKING
-from isthmus_bridge.shipping.sessions import PLANNED, tenants
+from isthmus_bridge.executors import main_loop, state
+from isthmus_bridge.runtime import finalization
+from isthmus_bridge.runtime.debugging import script_relay
+from isthmus_bridge.runtime.shipping.modules import MODULES, WORKING
+from isthmus_bridge.runtime.shipping.sessions import PLANNED, tenants
+from isthmus_bridge.tasks import endings
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from isthmus_bridge import results
-    from isthmus_bridge.shipping.folders import File
+    from isthmus_bridge.runtime.shipping.folders import File
+    from isthmus_bridge.tasks import results
 
 __all__ = ["main"]
 
@@ -43,7 +45,7 @@ class _CommandNotes(str):
         _report_changes()
 
 
-class DriverExecutor(executor.Executor):
+class DriverExecutor(main_loop.Executor):
     """See the module."""
 
     _notes: Path | None = None
@@ -98,7 +100,7 @@ class DriverExecutor(executor.Executor):
             self._flush()
             _report_changes()
             words = finalization.ENDING + "its driver has ended"
-        if metrics := sys.modules.get("isthmus_bridge.runtime.metric_reports"):
+        if metrics := sys.modules.get("isthmus_bridge.tasks.metric_reports"):
             metrics.reporter.flush()
         try:
             _isthmus.neutral_value(neutral) if neutral else _isthmus.finish(status, reason, detail, parts)
@@ -109,9 +111,9 @@ class DriverExecutor(executor.Executor):
 
 
 def main() -> None:
-    """Takes the place of `isthmus_bridge.executor.main`."""
+    """Takes the place of `isthmus_bridge.executors.main_loop.main`."""
     tenants.write = _write_own
-    executor.main(DriverExecutor)
+    main_loop.main(DriverExecutor)
 
 
 def _write_own(folder: str, files: Mapping[str, File]) -> str:  # noqa: ARG001 - see `Tenants`
@@ -136,7 +138,7 @@ def _shares_packages() -> bool:
     """A Dask that the backend has started runs the tasks of a driver with that driver's Python."""
     if os.environ[current.ENGINE] != "dask":
         return False
-    from isthmus_bridge.drivers import dask_values
+    from isthmus_bridge.engines.dask.driver import values as dask_values
 
     return bool(json.loads(os.environ[dask_values.ENGINE])["sockets"])
 

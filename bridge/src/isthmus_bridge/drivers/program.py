@@ -15,7 +15,7 @@ import sys
 from typing import IO, TYPE_CHECKING, NamedTuple
 
 from isthmus_bridge.drivers import limits, notes, run_folder, written
-from isthmus_bridge.shipping.sessions import tenants
+from isthmus_bridge.runtime.shipping.sessions import tenants
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

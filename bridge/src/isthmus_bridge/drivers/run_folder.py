@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from isthmus_bridge.drivers import limits
-from isthmus_bridge.shipping import folders
-from isthmus_bridge.shipping.modules import EMPTY, MODULES, WORKING
+from isthmus_bridge.runtime.shipping import folders
+from isthmus_bridge.runtime.shipping.modules import EMPTY, MODULES, WORKING
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, Literal
 
 from isthmus_bridge.drivers import limits, run_folder
-from isthmus_bridge.shipping.modules import WORKING
+from isthmus_bridge.runtime.shipping.modules import WORKING
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

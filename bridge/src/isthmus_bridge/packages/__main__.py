@@ -47,8 +47,8 @@ def _load_bridge() -> None:
 
 def _main() -> None:
     _load_bridge()
+    from isthmus_bridge.executors import own_client
     from isthmus_bridge.packages import building, plans
-    from isthmus_bridge.runtime import own_client
 
     own_client.lend()
     watcher = threading.Thread(target=_end_with_worker, daemon=True)

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from isthmus_bridge.oldest import OLDEST, numbers
+from isthmus_bridge.base.oldest import OLDEST, numbers
 from isthmus_bridge.packages import bundle, local, origins, tables
 from isthmus_bridge.packages.cache import Entry
 from isthmus_bridge.packages.plans import PackagesError, Plan, name_of

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from isthmus_bridge.oldest import OLDEST, numbers
+from isthmus_bridge.base.oldest import OLDEST, numbers
 from isthmus_bridge.packages import tables
 from isthmus_bridge.packages.limits import ERROR_CHARACTERS_MAX, SILENCE_SECONDS_MAX
 from isthmus_bridge.packages.plans import PackagesError, name_of

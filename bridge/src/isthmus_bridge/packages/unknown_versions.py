@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from isthmus_bridge.oldest import numbers
+from isthmus_bridge.base.oldest import numbers
 from isthmus_bridge.packages.limits import RESOLUTIONS_MAX
 from isthmus_bridge.packages.plans import PackagesError, name_of
 

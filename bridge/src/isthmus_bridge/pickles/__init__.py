@@ -1,1 +1,1 @@
-"""How pickles are made. The functions that a pickle names are in the package above."""
+"""How functions, classes, arrays and exceptions are pickled, and the functions that such pickles call."""

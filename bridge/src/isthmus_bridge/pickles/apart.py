@@ -16,8 +16,8 @@ from operator import getitem
 from types import CodeType, FunctionType
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge import by_value
-from isthmus_bridge._limits import INLINE_BYTES_MAX
+from isthmus_bridge.base.limits import INLINE_BYTES_MAX
+from isthmus_bridge.pickles import by_value
 from isthmus_bridge.pickles.later import Later
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ import sys
 from operator import methodcaller
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge._limits import ARROW_UNUSED_BYTES_MAX, ARROW_UNUSED_SHARE, POLARS_SHARED_BYTES_MIN
+from isthmus_bridge.base.limits import ARROW_UNUSED_BYTES_MAX, ARROW_UNUSED_SHARE, POLARS_SHARED_BYTES_MIN
 from isthmus_bridge.pickles.later import Later
 
 if TYPE_CHECKING:

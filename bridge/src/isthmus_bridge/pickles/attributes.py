@@ -12,9 +12,9 @@ import types
 import weakref
 from typing import Any, Final
 
-from isthmus_bridge.adapters import CLOUDPICKLE
-from isthmus_bridge.namespaces import ABSENT, loading
+from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.pickles.marks import Same, data_mark, leaf_mark, mark
+from isthmus_bridge.pickles.namespaces import ABSENT, loading
 
 __all__ = ["fill"]
 

@@ -11,7 +11,7 @@ from functools import partial
 from operator import getitem
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge._limits import (
+from isthmus_bridge.base.limits import (
     ATTACHMENTS_MAX,
     BUNDLE_ALIGNMENT,
     BUNDLE_BYTES_MAX,

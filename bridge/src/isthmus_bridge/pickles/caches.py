@@ -11,8 +11,8 @@ import threading
 import weakref
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge._limits import CACHES_KEPT_MAX
-from isthmus_bridge.namespaces import loading
+from isthmus_bridge.base.limits import CACHES_KEPT_MAX
+from isthmus_bridge.pickles.namespaces import loading
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -18,8 +18,8 @@ from multiprocessing import connection, context, process
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge import by_value, sources
-from isthmus_bridge.adapters import CLOUDPICKLE
+from isthmus_bridge.base.adapters import CLOUDPICKLE
+from isthmus_bridge.pickles import by_value, sources
 from isthmus_bridge.pickles.later import Later
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ import types
 import weakref
 from typing import Any, Final
 
-from isthmus_bridge._limits import HELD_ITEMS_MAX, SPACES_KNOWN_MAX
+from isthmus_bridge.base.limits import HELD_ITEMS_MAX, SPACES_KNOWN_MAX
 
 __all__ = ["numbers_of", "space_of"]
 

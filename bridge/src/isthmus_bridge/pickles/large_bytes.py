@@ -5,7 +5,7 @@ from __future__ import annotations
 from pickle import PickleBuffer
 from typing import Any
 
-from isthmus_bridge._limits import OUT_OF_BAND_BYTES_MIN
+from isthmus_bridge.base.limits import OUT_OF_BAND_BYTES_MIN
 from isthmus_bridge.pickles.later import Later
 
 __all__ = ["OUT_OF_BAND_BYTES_MIN", "out_of_band", "with_out_of_band"]

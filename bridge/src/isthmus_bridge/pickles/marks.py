@@ -11,8 +11,8 @@ import pickle
 import types
 from typing import Any
 
-from isthmus_bridge import lazy_annotations, per_process, reducers
-from isthmus_bridge.adapters import CLOUDPICKLE
+from isthmus_bridge.base.adapters import CLOUDPICKLE
+from isthmus_bridge.pickles import lazy_annotations, per_process, reducers
 
 __all__ = ["Same", "data_mark", "leaf_mark", "mark"]
 

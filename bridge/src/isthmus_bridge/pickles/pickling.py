@@ -9,8 +9,8 @@ from __future__ import annotations
 import pickle
 from typing import Any
 
-from isthmus_bridge import arrays, mapped, sources
-from isthmus_bridge._limits import INLINE_BYTES_MAX, LOOSE_BUFFERS_MAX
+from isthmus_bridge.base.limits import INLINE_BYTES_MAX, LOOSE_BUFFERS_MAX
+from isthmus_bridge.pickles import arrays, mapped, sources
 from isthmus_bridge.pickles.bundles import bundled
 
 __all__ = ["MAIN", "dump", "dump_by_value"]
@@ -47,7 +47,7 @@ def dump(value: Any) -> tuple[bytes, list[pickle.PickleBuffer]]:
             return (data, buffers) if len(buffers) <= LOOSE_BUFFERS_MAX else bundled(data, buffers)
     except Exception:
         pass
-    from isthmus_bridge import by_value
+    from isthmus_bridge.pickles import by_value
 
     buffers.clear()
     data = sources.included(by_value.dumps(value, keep_inside))
@@ -62,7 +62,7 @@ def dump_by_value(value: Any) -> bytes:
             return sources.included(data)
     except Exception:
         pass
-    from isthmus_bridge import by_value
+    from isthmus_bridge.pickles import by_value
 
     with mapped.copied():
         return sources.included(by_value.dumps(value))

@@ -13,7 +13,7 @@ import weakref
 from enum import Enum
 from typing import Any, Final
 
-from isthmus_bridge.namespaces import loading
+from isthmus_bridge.pickles.namespaces import loading
 
 __all__ = ["counterpart", "forget_session", "is_of_script", "new_identity", "note"]
 

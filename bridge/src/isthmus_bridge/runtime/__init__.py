@@ -1,1 +1,1 @@
-"""What surrounds a running task: its machine, its output, its event loop and the setup of its session."""
+"""What surrounds a running task: its output, its event loop, its shipped code, its files and its debugger."""

@@ -18,8 +18,8 @@ import traceback
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
-from isthmus_bridge._limits import EXIT_OVERTIME_SECONDS, EXIT_SECONDS
-from isthmus_bridge.runtime import client_features
+from isthmus_bridge.base import client_features
+from isthmus_bridge.base.limits import EXIT_OVERTIME_SECONDS, EXIT_SECONDS
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -14,7 +14,7 @@ import stat
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge._limits import LOG_BYTES_PER_TASK_MAX, OUTPUT_BYTES_PER_TASK_MAX
+from isthmus_bridge.base.limits import LOG_BYTES_PER_TASK_MAX, OUTPUT_BYTES_PER_TASK_MAX
 from isthmus_bridge.runtime import guests, log_records, shown
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ import sys
 from importlib.machinery import ModuleSpec, PathFinder
 from typing import Any, Final
 
-from isthmus_bridge.runtime.after_import import after_import
+from isthmus_bridge.base.after_import import after_import
 
 __all__ = ["explain", "folders", "install", "share_with_children"]
 

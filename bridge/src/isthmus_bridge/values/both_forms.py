@@ -11,12 +11,12 @@ import struct
 import sys
 from typing import Any, Final, TypeAlias
 
-from isthmus_bridge import neutral
-from isthmus_bridge._limits import BOTH_FORMS_BYTES_MAX
-from isthmus_bridge.neutral_arrays import VIEW_BYTES_MIN
+from isthmus_bridge.base.limits import BOTH_FORMS_BYTES_MAX
+from isthmus_bridge.base.payload_limit import PAYLOAD_BYTES_MAX
 from isthmus_bridge.pickles import pickling
-from isthmus_bridge.runtime.payload_limit import PAYLOAD_BYTES_MAX
+from isthmus_bridge.values import neutral
 from isthmus_bridge.values.exactness import is_exact
+from isthmus_bridge.values.neutral_arrays import VIEW_BYTES_MIN
 
 __all__ = ["load_result", "result_pieces", "with_neutral_form"]
 

@@ -10,7 +10,7 @@ from itertools import accumulate, chain
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.neutral import NeutralError
+from isthmus_bridge.values.neutral import NeutralError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -5,8 +5,8 @@ from __future__ import annotations
 import sys
 from typing import Any, Final
 
-from isthmus_bridge._limits import EXACT_DEPTH_MAX, INLINE_BYTES_MAX
-from isthmus_bridge.neutral_arrays import NeutralArray
+from isthmus_bridge.base.limits import EXACT_DEPTH_MAX, INLINE_BYTES_MAX
+from isthmus_bridge.values.neutral_arrays import NeutralArray
 from isthmus_bridge.values.neutral_tags import TAGS
 
 __all__ = ["is_exact"]

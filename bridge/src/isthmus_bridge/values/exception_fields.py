@@ -8,7 +8,7 @@ import itertools
 from types import GetSetDescriptorType, MemberDescriptorType
 from typing import Any
 
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
 __all__ = ["Fields", "fields"]
 

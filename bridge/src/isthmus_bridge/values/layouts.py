@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from isthmus_bridge._limits import LAYOUTS_MAX
+from isthmus_bridge.base.limits import LAYOUTS_MAX
 
 __all__ = ["loads"]
 

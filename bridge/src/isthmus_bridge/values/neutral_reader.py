@@ -1,15 +1,14 @@
-"""Decodes neutral values; see `isthmus_bridge.neutral`."""
+"""Decodes neutral values; see `isthmus_bridge.values.neutral`."""
 
 from __future__ import annotations
 
 import struct
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import neutral_arrays
-from isthmus_bridge._limits import NEUTRAL_DEPTH_MAX
-from isthmus_bridge.values import neutral_runs, neutral_scalars, neutral_tags
+from isthmus_bridge.base.limits import NEUTRAL_DEPTH_MAX
+from isthmus_bridge.values import neutral_arrays, neutral_runs, neutral_scalars, neutral_tags
 
-from ..base_error import IsthmusError
+from ..base.exceptions import IsthmusError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -61,7 +60,7 @@ def _place(wanted: object, value: Any, seen: set[int]) -> str | None:
 
 def _actor(form: dict[Any, Any]) -> Any:
     """The handle of an actor. It stays a map where only the bridge is installed."""
-    from isthmus_bridge.runtime import client_features
+    from isthmus_bridge.base import client_features
 
     try:
         return client_features.load().actor(form)

@@ -10,7 +10,7 @@ import struct
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge._limits import NEUTRAL_DECIMAL_DIGITS_MAX
+from isthmus_bridge.base.limits import NEUTRAL_DECIMAL_DIGITS_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -15,7 +15,7 @@ from backend_engines import SECONDS
 from backend_tasks import started
 from kit.cluster import eventually
 
-from isthmus._pickling.packing import definition_by_name
+from isthmus._values.pickling.packing import definition_by_name
 
 if TYPE_CHECKING:
     from pathlib import Path

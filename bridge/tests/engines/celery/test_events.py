@@ -18,10 +18,11 @@ from backend_tasks import hold, started
 from celery.exceptions import Ignore
 from kit.cluster import Cluster, eventually
 
-from isthmus_bridge.backends import base, celery_watch
-from isthmus_bridge.backends.celery import CeleryBackend
-from isthmus_bridge.backends.celery_task import SENT, TAKEN
-from isthmus_bridge.calls import PICKLE
+from isthmus_bridge.backends import base
+from isthmus_bridge.engines.celery import watch as celery_watch
+from isthmus_bridge.engines.celery.backend import CeleryBackend
+from isthmus_bridge.engines.celery.task import SENT, TAKEN
+from isthmus_bridge.tasks.calls import PICKLE
 
 OPTIONS = ("-Q", "celery,gpu", "--without-mingle", "--without-gossip")
 SEQUENCES = itertools.count(1)

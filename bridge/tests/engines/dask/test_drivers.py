@@ -22,7 +22,7 @@ from kit.cluster import eventually
 from kit.needs import require
 
 import isthmus
-from isthmus_bridge.backends import dask_sockets
+from isthmus_bridge.engines.dask import sockets as dask_sockets
 
 pytestmark = pytest.mark.xdist_group("dask-drivers")
 PROGRAMS = Path(__file__).with_name("dask_programs")

@@ -15,9 +15,9 @@ import pytest
 from backend_engines import SECONDS, free_port
 from kit.cluster import ROOT, children_of
 
-from isthmus_bridge.backends import ray_local
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.loading import load
+from isthmus_bridge.engines.ray import local as ray_local
 
 if TYPE_CHECKING:
     from backend_engines import Engine

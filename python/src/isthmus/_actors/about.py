@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass, replace
 from typing import Any
 
-from isthmus_bridge import actors
+from isthmus_bridge.tasks import actors
 
 from .._base.function_names import function_name
 from .._base.limits import TASK_NAME_CHARACTERS_MAX

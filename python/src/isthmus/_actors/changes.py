@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any, Final, NamedTuple
 
-from isthmus_bridge import actors
+from isthmus_bridge.tasks import actors
 
 from .._base.threaded import stop_of_thread
-from .._engine.waiting import Condition
-from .._owner import session_of, ship_edits
+from .._session.threads.waiting import Condition
+from .._tasks.owner import session_of, ship_edits
 from ..errors import ActorEnded, ClusterError, ExecutorCrashed, RemoteError, TaskRefused
 from . import limits
 from .creation import Recipe

@@ -11,15 +11,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
-from isthmus_bridge import actors
+from isthmus_bridge.tasks import actors
 
-from .._engine.engine import Engine
-from .._outcomes import is_name_taken
-from .._owner import engine_of
 from .._services.handle import calls_of, check_integer, check_name
-from .._task import TaskFunction
-from .._ties.functions import resolved_class
-from .._ties.hosts import on_hosted_workers
+from .._session.threads.engine import Engine
+from .._tasks.owner import engine_of
+from .._tasks.task import TaskFunction
+from .._tasks.ties.functions import resolved_class
+from .._tasks.ties.hosts import on_hosted_workers
+from .._values.outcomes import is_name_taken
 from ..errors import ActorExists, TaskRefused
 from ..future import Future
 from ..options import CONCURRENCY_MAX, ActorRole, SwiftFunction, TaskOptions

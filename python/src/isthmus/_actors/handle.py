@@ -7,12 +7,12 @@ from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge import actors
+from isthmus_bridge.tasks import actors
 
 from .._base.durations import Duration
 from .._base.results import AsyncResults
 from .._base.threaded import ThreadedCall, leave_block
-from .._owner import submit_own
+from .._tasks.owner import submit_own
 from ..future import Future
 from .about import read_about
 from .mapping import ActorFeeder
@@ -22,7 +22,7 @@ from .target import Target
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
-    from .._streams.stream import Stream
+    from .._services.streams.stream import Stream
     from ..options import Options
 
 #: The methods of a handle. Those of the actor's class have precedence.
@@ -49,7 +49,7 @@ class ActorMethod:
 
     def stream(self, /, *args: Any, **kwargs: Any) -> Stream[Any]:
         """Call a method that is a generator, and read its items as they come; see `Client.stream`."""
-        from .._streams.stream import start
+        from .._services.streams.stream import start
 
         return start(self._target.view(self._method), self._target.function, (self._method, *args), kwargs)
 

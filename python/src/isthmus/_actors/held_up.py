@@ -10,8 +10,8 @@ from concurrent.futures import CancelledError
 from contextlib import suppress
 from typing import Any, Final
 
-from .._engine.engine import Engine
-from .._owner import engine_of
+from .._session.threads.engine import Engine
+from .._tasks.owner import engine_of
 from ..errors import ClusterError
 from ..future import Future
 from . import limits

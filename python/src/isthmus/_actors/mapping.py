@@ -9,11 +9,11 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any
 
 from .._base.durations import Duration
-from .._engine.engine import Engine
-from .._engine.waiting import Condition
-from .._owner import engine_of
 from .._services.handle import check_integer
 from .._services.steps import checked_timeout
+from .._session.threads.engine import Engine
+from .._session.threads.waiting import Condition
+from .._tasks.owner import engine_of
 from ..future import Future
 from . import limits
 from .target import Target

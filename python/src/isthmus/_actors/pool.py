@@ -25,7 +25,7 @@ from .target import Target
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-    from .._streams.stream import Stream
+    from .._services.streams.stream import Stream
 
 
 class ActorPool:

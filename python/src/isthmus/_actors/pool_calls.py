@@ -6,12 +6,12 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import actors
+from isthmus_bridge.tasks import actors
 
 from .._base.durations import Duration
-from .._engine.engine import Engine
-from .._link.option_sets import OptionSet
-from .._owner import client_and_options
+from .._session.link.option_sets import OptionSet
+from .._session.threads.engine import Engine
+from .._tasks.owner import client_and_options
 from ..future import Future
 from ..options import SwiftFunction
 from . import limits
@@ -21,7 +21,7 @@ from .queueing.members import Form
 from .target import Target, check_call_options
 
 if TYPE_CHECKING:
-    from .._streams.stream import Stream
+    from .._services.streams.stream import Stream
 
 
 class PoolCalls:
@@ -101,7 +101,7 @@ class PoolCalls:
 
     def stream(self, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Stream[Any]:
         """See `ActorPool.stream`."""
-        from .._streams.stream import start
+        from .._services.streams.stream import start
 
         if self._form(method).batch_size:
             raise TypeError(

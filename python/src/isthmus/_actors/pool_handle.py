@@ -15,7 +15,7 @@ from .pool_calls import PoolCalls
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from .._streams.stream import Stream
+    from .._services.streams.stream import Stream
     from ..options import Options
 
 

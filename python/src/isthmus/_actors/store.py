@@ -6,12 +6,12 @@ from typing import Any
 
 from isthmus_bridge.runtime import guests
 
-from .. import _current
-from .._owner import Owner
+from .._base import current
 from .._protocol import service_records as records
 from .._protocol.wire import PICKLE
 from .._services.call import Call, Reply, wait_async
 from .._services.handle import calls_of
+from .._tasks.owner import Owner
 from ..errors import LimitExceeded
 from . import limits
 from .service import SERVICE, request
@@ -60,5 +60,5 @@ class CheckpointStore:
 
 def _own_client() -> Owner:
     # Not the current client: the actor may be inside the `with` of a client of another cluster.
-    client: Owner = next(filter(None, (make() for make in _current.client_of_task)))
+    client: Owner = next(filter(None, (make() for make in current.client_of_task)))
     return client

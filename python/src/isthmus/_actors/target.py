@@ -6,12 +6,12 @@ import contextlib
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from isthmus_bridge import actors
+from isthmus_bridge.tasks import actors
 
-from .. import _current
-from .._owner import engine_of
-from .._streams.reader import Reader
-from .._task_table import label_of
+from .._base import current
+from .._services.streams.reader import Reader
+from .._session.task_table import label_of
+from .._tasks.owner import engine_of
 from ..errors import ForkedClientError, RemoteError, ServiceError
 from ..future import Future
 from ..options import ActorRole, SwiftFunction, TaskOptions
@@ -71,7 +71,7 @@ class Target:
         """The client that makes the calls."""
         if self._client is not None:
             return self._client
-        return self._viewed if self._viewed is not None and self._viewed.is_open else _current.current()
+        return self._viewed if self._viewed is not None and self._viewed.is_open else current.current()
 
     def view(self, method: str) -> Any:
         """The view that submits the calls of a method."""

@@ -6,17 +6,18 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from isthmus_bridge import cures, lacks
+from isthmus_bridge.base import advice
+from isthmus_bridge.tasks import missing_libraries
 
 
 def in_traceback(text: str) -> str:
     """The differences from the worker that the traceback names last, and their cure; empty without any."""
-    lines = lacks.LINE.findall(text)
+    lines = missing_libraries.LINE.findall(text)
     if not lines:
         return ""
     host, python, versions = lines[-1]
     there = dict(pair.split(" ") for pair in versions.split(", "))
-    return _compared(host, there, is_built=cures.is_built(python))
+    return _compared(host, there, is_built=advice.is_built(python))
 
 
 def of_result(error: BaseException, survey: Mapping[str, Any]) -> str:
@@ -28,7 +29,9 @@ def of_result(error: BaseException, survey: Mapping[str, Any]) -> str:
         if name not in packages:
             return place
         return f"It ran on {host}, which has {name} {packages[name]}: install {name}=={packages[name]} here."
-    names = {top: lacks.version(top)[0] for top in lacks.concerned(error, is_loading=True)}
+    names = {
+        top: missing_libraries.version(top)[0] for top in missing_libraries.concerned(error, is_loading=True)
+    }
     return _compared(host, {top: packages[name] for top, name in names.items() if name in packages}) or place
 
 
@@ -36,7 +39,7 @@ def _compared(host: str, there: Mapping[str, str], *, is_built: bool = False) ->
     """`there` has the versions of top-level modules."""
     differences, pins = {}, {}
     for top, theirs in there.items():
-        name, own = lacks.version(top)
+        name, own = missing_libraries.version(top)
         if own and own != theirs:
             differences[name or top] = f"{name or top} is {theirs} on {host} and {own} here"
             if name:

@@ -6,7 +6,7 @@ import sys
 from functools import partial
 from typing import Final
 
-from isthmus_bridge.graphs import Listing
+from isthmus_bridge.tasks.graphs import Listing
 
 #: Their functions in a graph, such as the one that runs fused nodes, do not say what the node computes.
 _GRAPH_PACKAGES: Final = frozenset({"dask", "toolz", "cytoolz", "isthmus_bridge"})

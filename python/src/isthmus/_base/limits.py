@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from isthmus_bridge.runtime import payload_limit
+from isthmus_bridge.base import payload_limit
 
 PAYLOAD_BYTES_MAX: Final = payload_limit.PAYLOAD_BYTES_MAX
 #: Arguments from this size on are copied to shared memory. They would pass three sockets otherwise.

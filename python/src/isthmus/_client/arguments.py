@@ -11,12 +11,12 @@ from typing import Any, Literal, TypeAlias, get_args
 
 import cloudpickle
 
-from isthmus_bridge import oldest
+from isthmus_bridge.base import oldest
 
 from .._base import limits
 from .._base.durations import checked_seconds
-from .._engine.subtasks import current_attempt
-from .._link.outage import Timeout
+from .._session.link.outage import Timeout
+from .._session.threads.subtasks import current_attempt
 from .._transport.addresses import split
 from ..errors import ClusterError
 

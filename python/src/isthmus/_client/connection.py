@@ -1,6 +1,6 @@
 """What a client and its views share: a session with a cluster, and the sessions that follow it.
 
-The first client imports this while its cluster starts. It brings `_graph` and `_map` along, so that a fork
+The first client imports this while its cluster starts. It brings graphs and maps along, so that a fork
 cannot come in the middle of their import; see `process_events.importing`.
 """
 
@@ -16,24 +16,23 @@ from typing import Any, NamedTuple
 
 import cloudpickle
 
-from .. import _current
-from .._base import limits
+from .._base import current, limits
 from .._base.folder import FolderWatch
-from .._code.shipment import Shipment
-from .._code.stale import StaleWatch
-from .._engine.engine import Engine
-from .._future_owner import debugging
-from .._graph import asks_for_native_workers
-from .._graph import run as _run  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
-from .._link.outage import Timeout
-from .._link.output import Forwarder, can_debug, is_watched
-from .._map import feed as _feed  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
-from .._outcomes import surveyors
-from .._owner import engine_of
-from .._submitter import Submitter, makes_cached_calls
-from .._ties.values import Tie
+from .._engines.dask import asks_for_native_workers
+from .._engines.dask import run as _run  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
+from .._session.future_owner import debugging
+from .._session.link.outage import Timeout
+from .._session.link.output import Forwarder, can_debug, is_watched
+from .._session.threads.engine import Engine
+from .._tasks.maps import feed as _feed  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
+from .._tasks.owner import engine_of
+from .._tasks.shipping.shipment import Shipment
+from .._tasks.shipping.stale import StaleWatch
+from .._tasks.submitter import Submitter, makes_cached_calls
+from .._tasks.ties.values import Tie
 from .._transport.addresses import check_address, is_own_cluster, needs_keys, search_at
 from .._transport.keys import Keys
+from .._values.outcomes import surveyors
 from ..options import TaskOptions
 from . import metric_outlet, process_events
 from .arguments import Durability, introduction
@@ -177,7 +176,7 @@ class Connection:
             # Like the initializer, the variables may change results, so they count in the keys of the cache.
             submitter.initializer += (sorted(shipment.env.items()),)
         if shipment.packages:
-            from .._code.packages import digest
+            from .._tasks.shipping.packages import digest
 
             _with_packages.add(engine)
             submitter.initializer += (digest(shipment.packages),)
@@ -239,7 +238,7 @@ def _survey(engine: Engine, worker: int) -> Any:
 
 
 def _cached_calls(submitter: Submitter) -> Any:
-    from .._cached_tasks.calls import CachedCalls
+    from .cached_tasks.calls import CachedCalls
 
     return CachedCalls(submitter)
 
@@ -250,7 +249,7 @@ surveyors.append(_survey)
 def _has_native_workers(engine: Engine) -> bool:
     from .._services import handle, nodes, steps
 
-    is_of_task = any(one.is_open and engine_of(one) is engine for one in _current.task_clients)
+    is_of_task = any(one.is_open and engine_of(one) is engine for one in current.task_clients)
     listing = steps.run(nodes.listing_by(handle.calls_in(engine, nodes.SERVICE, is_of_task=is_of_task)))
     return any(one.backend == "native" and one.python and one.slots for one in listing.nodes)
 
@@ -260,7 +259,7 @@ asks_for_native_workers.append(_has_native_workers)
 
 
 def _replay(engine: Engine, future: Any) -> Any:
-    from .._replay import replay
+    from .._tasks.replay import replay
 
     return replay(engine, future)
 

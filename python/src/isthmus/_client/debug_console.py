@@ -21,15 +21,15 @@ from concurrent.futures import Future, wait
 from queue import Empty, SimpleQueue
 from typing import Any, Final
 
-from isthmus_bridge.debugging import messages
+from isthmus_bridge.runtime.debugging import messages
 
 from .._base.interrupts import is_interactive
 from .._base.source_lines import is_ours
-from .._engine.engine import Engine
 from .._protocol.service_records import call_body
 from .._services.call import Call
 from .._services.handle import packed, table_of_calls
 from .._services.steps import ask, run
+from .._session.threads.engine import Engine
 from ..errors import IsthmusError
 
 #: How soon a prompt notices that its task has ended.

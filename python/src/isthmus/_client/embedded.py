@@ -32,7 +32,7 @@ from isthmus_bridge.runtime import finalization
 
 from .._base import limits
 from .._base.folder import working_directory
-from .._hyperlink import Hyperlink
+from .._base.hyperlink import Hyperlink
 from ..errors import ClusterError
 from . import libpython
 from .hosted import repeat_warnings
@@ -186,7 +186,7 @@ def _with_dask_settings(environment: dict[str, str]) -> dict[str, str]:
     if "dask.config" not in sys.modules:
         return environment
     # It loads the engine, which other programs import while their cluster starts.
-    from .._graph import dask_settings
+    from .._engines.dask import settings as dask_settings
 
     return dask_settings.inherited(environment)
 

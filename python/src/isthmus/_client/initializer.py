@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from .. import _command
-from .._link.swift_definitions import swift_number
-from .._pickling.packing import neutral_arguments, pack
 from .._protocol import client_records, wire
-from .._submitter import Submitter
+from .._session.link.swift_definitions import swift_number
+from .._tasks.submitter import Submitter
+from .._values import command
+from .._values.pickling.packing import neutral_arguments, pack
 from ..options import SwiftFunction
 
 
@@ -21,7 +21,7 @@ def set_up(submitter: Submitter, initializer: Callable[..., object], initargs: t
     """
     engine = submitter.engine
     if isinstance(initializer, SwiftFunction):
-        if isinstance(initializer, _command.Command):
+        if isinstance(initializer, command.Command):
             raise TypeError("a command is no initializer: submit it, or call it from a function")
         number = swift_number(engine.outbox, initializer)
         given = neutral_arguments(engine, initargs, {})

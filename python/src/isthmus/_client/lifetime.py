@@ -7,11 +7,11 @@ from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Literal
 
+from .._base.current import enter, leave
 from .._base.durations import Duration, in_seconds
 from .._base.interrupts import is_interactive, is_interrupt
 from .._base.threaded import ThreadedCall, leave_block, request
-from .._current import enter, leave
-from .._requests import questions as _questions
+from .._tasks.requests import questions as _questions
 from .view import View
 
 if TYPE_CHECKING:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from functools import partial
 
-from isthmus_bridge.runtime.metric_reports import reporter
+from isthmus_bridge.tasks.metric_reports import reporter
 
-from .._engine.engine import Engine
+from .._session.threads.engine import Engine
 
 
 def attach(engine: Engine) -> None:

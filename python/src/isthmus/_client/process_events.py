@@ -9,14 +9,14 @@ import threading
 import weakref
 from typing import TYPE_CHECKING, Final
 
-from isthmus_bridge.runtime import client_features
+from isthmus_bridge.base import client_features
 
 from .._base.interrupts import is_interactive
 from .._base.locks import reentrant_lock
-from .._task_table import reset_outcome_lock
+from .._session.task_table import reset_outcome_lock
 
 if TYPE_CHECKING:
-    from .._engine.engine import Engine
+    from .._session.threads.engine import Engine
 
 live: weakref.WeakSet[Engine] = weakref.WeakSet()
 #: Held while a forked child opens a session of its own, so that its threads open only one.

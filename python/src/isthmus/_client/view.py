@@ -12,27 +12,28 @@ from .._base import limits
 from .._base.durations import Duration, in_seconds
 from .._base.results import AsyncResults
 from .._base.threaded import awaitable
-from .._batches import map_calls
-from .._future_internals import set_limits
-from .._link.option_sets import option_set
-from .._methods import actors as _actors
-from .._methods import collections, gangs
-from .._progress import shown
-from .._signatures.calls import Calls
-from .._task import Node, TaskFunction, TaskMethod
-from .._ties.functions import ORDINARY, find, resolved
+from .._engines.dask import methods
+from .._session.future_internals import set_limits
+from .._session.link.option_sets import option_set
+from .._tasks.batches import map_calls
+from .._tasks.progress import shown
+from .._tasks.signatures.calls import Calls
+from .._tasks.task import Node, TaskFunction, TaskMethod
+from .._tasks.ties.functions import ORDINARY, find, resolved
 from ..errors import ClusterError
 from ..future import Future
 from ..options import SwiftFunction, TaskOptions
 from .hosted import on_host
+from .methods import actors as _actors
+from .methods import gangs
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from .._engine.engine import Engine
-    from .._signatures.argument_types import DaskCollection
-    from .._signatures.calls import Reading
-    from .._streams.stream import Stream
+    from .._services.streams.stream import Stream
+    from .._session.threads.engine import Engine
+    from .._tasks.signatures.argument_types import DaskCollection
+    from .._tasks.signatures.calls import Reading
     from ..options import Options
     from .connection import Connection
 
@@ -64,7 +65,7 @@ _turn = _Turn()
 
 
 class View(Calls):
-    """A connection with a set of options. Larger features are functions of a view, in `_methods`."""
+    """A connection with a set of options. Larger features are functions of a view, in `_client/methods`."""
 
     def __init__(self, connection: Connection, options: TaskOptions) -> None:
         self._connection, self._task_options = connection, options
@@ -187,7 +188,7 @@ class View(Calls):
             if submitter.engine.ledger.detached:
                 results = map_calls(partial(self.submit, fn), iterables, timeout, buffersize)
             else:
-                from .._map.feed import map_chunks
+                from .._tasks.maps.feed import map_chunks
 
                 how = timeout, chunksize, buffersize
                 results = map_chunks(self, submitter, self._task_options, self._slots, fn, iterables, *how)
@@ -208,7 +209,7 @@ class View(Calls):
         value. The option `replicas` sets how many copies of a large value are kept. Blocks and fails like
         `submit`.
         """
-        from .._requests.put import put
+        from .._tasks.requests.put import put
 
         return put(self._connection.session(), value, self._option_set)
 
@@ -219,7 +220,7 @@ class View(Calls):
         also sends the current definitions of the classes, and the globals of their methods. The returned
         object can only be used as an argument of Python tasks.
         """
-        from .._requests.put import put_argument
+        from .._tasks.requests.put import put_argument
 
         return put_argument(self._connection.session().engine, self.put, value)
 
@@ -239,7 +240,7 @@ class View(Calls):
         as `dask_get`. It calls Dask's callbacks, either the given ones or the active ones. Of the arguments
         that Dask passes on from `compute`, those that are annotations, such as `retries`, apply to each node.
         """
-        from .._graph.run import compute
+        from .._engines.dask.run import compute
 
         return compute(self._connection.session(), self._task_options, graph, keys, callbacks, how)
 
@@ -261,7 +262,7 @@ class View(Calls):
         Values of inner nodes are not sent to this process. `options` are those of `Client.options`, for
         example `backend="dask"`. They apply to each task and have precedence over those of its function.
         """
-        from .._graph.run import start
+        from .._engines.dask.run import start
 
         asked = self._task_options.changed(options, "compute")
         return start(self._connection.session(), asked, nodes)
@@ -284,7 +285,7 @@ class View(Calls):
         dropped, and when the client is shut down. If its process is lost, the stream ends with an error. With
         the option `idempotent=True` it runs again instead, and the items that were delivered are left out.
         """
-        from .._streams.stream import start
+        from .._services.streams.stream import start
 
         return start(self, fn, args, kwargs)
 
@@ -305,8 +306,8 @@ class View(Calls):
     get_actor = _actors.get_actor
     actors = _actors.actors
     gang = gangs.gang
-    as_dask_default = collections.as_dask_default
-    persist = collections.persist
+    as_dask_default = methods.as_dask_default
+    persist = methods.persist
     dask_get = get
 
     put_async = awaitable(put)

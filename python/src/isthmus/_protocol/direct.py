@@ -1,4 +1,4 @@
-"""What the link and the futures need of direct calls. `_direct` is imported only once an actor is called."""
+"""What the link and the futures need of direct calls. The rest is imported once an actor is called."""
 
 from __future__ import annotations
 

@@ -11,15 +11,15 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from concurrent.futures._base import FINISHED, PENDING
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
 from .._base import limits as client_limits
 from .._base.durations import Duration, in_seconds
-from .._engine.engine import Engine
-from .._engine.subtasks import Attempt
-from .._future_internals import Arrival
-from .._future_owner import Awaited, run_callbacks
-from .._task_table import EXCEPTION, NOTHING, RAW, VALUE, Entry, outcome_lock
+from .._session.future_internals import Arrival
+from .._session.future_owner import Awaited, run_callbacks
+from .._session.task_table import EXCEPTION, NOTHING, RAW, VALUE, Entry, outcome_lock
+from .._session.threads.engine import Engine
+from .._session.threads.subtasks import Attempt
 from . import limits
 from .confirmation import Confirmation
 

@@ -16,16 +16,16 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from isthmus_bridge import neutral
 from isthmus_bridge.runtime import task_end
+from isthmus_bridge.values import neutral
 
 from .._base import limits as client_limits
-from .._engine.engine import Engine
-from .._engine.subtasks import current_attempt, owning_attempt
-from .._engine.waiting import Condition
 from .._protocol import service_records as records
 from .._protocol import wire
-from .._task_table import outcome_lock
+from .._session.task_table import outcome_lock
+from .._session.threads.engine import Engine
+from .._session.threads.subtasks import current_attempt, owning_attempt
+from .._session.threads.waiting import Condition
 from ..errors import ClusterError, MessageTooLarge, NotHeld, QueueFull, ServiceError
 from . import limits
 from .call import Call, Scope, Stream, Window, wait_for_confirmation

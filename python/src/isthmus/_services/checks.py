@@ -8,10 +8,10 @@ import weakref
 from collections.abc import Mapping
 from typing import Any, Final
 
-from .. import _current
-from .._engine.engine import Engine
-from .._owner import engine_of
+from .._base import current
 from .._protocol.service_records import call_body
+from .._session.threads.engine import Engine
+from .._tasks.owner import engine_of
 from ..errors import ClusterError
 from .call import Call, Reply
 from .calls import Calls
@@ -27,7 +27,7 @@ _surveys: Final[weakref.WeakKeyDictionary[Calls, dict[int, tuple[float, Any]]]] 
 
 
 def send(calls: Calls, worker: str = "", survey: Mapping[str, object] | None = None) -> Call[Any]:
-    """Ask the worker with this session, or the scheduler. `survey` is for `isthmus_bridge.survey`."""
+    """Ask the worker with this session, or the scheduler. `survey` is for `isthmus_bridge.base.installed`."""
     arguments = packed({"survey": None if survey is None else json.dumps(survey)})
     call: Call[Any] = Call(calls, call_body(SERVICE, "ask" if worker else "list", worker or "all", arguments))
     calls.add(call)
@@ -56,7 +56,7 @@ def survey_of(engine: Engine, worker: int) -> Any:
         return None
     now = time.monotonic()
     try:
-        is_of_task = any(engine_of(client) is engine for client in _current.task_clients)
+        is_of_task = any(engine_of(client) is engine for client in current.task_clients)
         calls = calls_in(engine, SERVICE, is_of_task=is_of_task)
         known = {key: kept for key, kept in _surveys.get(calls, {}).copy().items() if now < kept[0]}
         _surveys[calls] = known

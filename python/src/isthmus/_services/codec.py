@@ -5,8 +5,8 @@ from __future__ import annotations
 import pickle
 from typing import Any, Final, Literal, TypeAlias
 
-from isthmus_bridge import neutral
 from isthmus_bridge.pickles.pickling import dump_by_value
+from isthmus_bridge.values import neutral
 from isthmus_bridge.values.both_forms import with_neutral_form
 from isthmus_bridge.values.exactness import is_exact
 
@@ -72,7 +72,7 @@ def decode(codec: int, data: bytes) -> Any:
             if data[0] == _SHORT_TEXT:
                 return data[2:].decode()
         if data[:1] == _EXTENSION:
-            from isthmus_bridge import envelopes
+            from isthmus_bridge.values import envelopes
 
             return envelopes.unpack_rest(data)
         return neutral.unpack(data)

@@ -9,12 +9,12 @@ from functools import partial
 from struct import Struct
 from typing import Any, Final, TypeAlias
 
-from isthmus_bridge.runtime.client_features import hooks
+from isthmus_bridge.base.client_features import hooks
 
 from .._base.interrupts import raise_if_from_handler
-from .._owner import Owner
 from .._protocol import service_records as records
 from .._protocol.wire import WireError
+from .._tasks.owner import Owner
 from ..errors import NotHeld
 from . import limits
 from .call import Call, Group, Scope, Stream

@@ -9,14 +9,15 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import Any, Final, Generic, Literal, TypeAlias, TypeVar, get_args
 
-from isthmus_bridge import envelopes
+from isthmus_bridge.values import envelopes
 
-from .. import _current, _outcomes
+from .._base import current
 from .._base.threaded import awaitable
-from .._owner import Owner
 from .._protocol import service_records as records
 from .._protocol import wire
-from .._running_task import get_task
+from .._tasks.owner import Owner
+from .._tasks.running_task import get_task
+from .._values import outcomes
 from ..errors import ServiceError
 from .handle import Handle, calls_of, check_integer
 from .job_calls import SERVICE, JobChanges, answered, change, request, unknown
@@ -221,9 +222,9 @@ class Job(Handle, Generic[T]):
             words = f"the job {self.id} has {status.state}, but its outcome is not kept: {status.error}"
             raise ServiceError(words, "limit")
         # Arrays are views of the attachments, and must be writable.
-        raw = _outcomes.RawOutcome(record[0], [memoryview(bytearray(data)) for data in record[1:]])
+        raw = outcomes.RawOutcome(record[0], [memoryview(bytearray(data)) for data in record[1:]])
         value: T
-        value, error = _outcomes.result_of(*_outcomes.decode(raw), status.task or "", None)
+        value, error = outcomes.result_of(*outcomes.decode(raw), status.task or "", None)
         if isinstance(error, (SystemExit, KeyboardInterrupt)):
             # These would end the event loop of every server that asks.
             raise RuntimeError(f"the job {self.id} raised {error!r}") from error
@@ -270,6 +271,6 @@ def _report(done: int, total: int | None, message: object) -> Steps[bool]:
     task = get_task()
     if task is None:
         return False
-    calls = calls_of(_current.current(), SERVICE)
+    calls = calls_of(current.current(), SERVICE)
     told = {"attempt": task.attempt, "done": done, "total": total, "message": message}
     return bool((yield from request(calls, "progress", task.task_id, **told)))

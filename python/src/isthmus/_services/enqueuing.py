@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from isthmus_bridge.runtime.client_features import hooks
+from isthmus_bridge.base.client_features import hooks
 
-from .._owner import Owner
-from .._pickling.packing import with_context
 from .._protocol import service_records as records
 from .._protocol import wire
+from .._tasks.owner import Owner
+from .._values.pickling.packing import with_context
 from . import jobs
 from .enqueued import EPOCH, Job
 from .handle import calls_of, check_integer, check_name, microseconds

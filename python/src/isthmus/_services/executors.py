@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from .._code.report import RestartReport
-from .._owner import Owner
 from .._protocol.service_records import call_body
+from .._tasks.owner import Owner
+from .._tasks.shipping.report import RestartReport
 from .call import Call
 from .handle import calls_of
 from .steps import Steps, ask

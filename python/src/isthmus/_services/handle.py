@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, ClassVar, Final, TypeVar
 
-from isthmus_bridge import neutral
+from isthmus_bridge.values import neutral
 
-from .. import _current
+from .._base import current
 from .._base.durations import checked_seconds
-from .._engine.engine import Engine
-from .._owner import Owner, engine_of
 from .._protocol import service_records as records
+from .._session.threads.engine import Engine
+from .._tasks.owner import Owner, engine_of
 from . import limits
 from .call import Call
 from .calls import Calls
@@ -28,7 +28,7 @@ def calls_of(client: Owner, service: str) -> Calls:
     """The table of a client's calls. Raises the reason if it cannot call this service."""
     engine = engine_of(client)
     return calls_in(
-        engine, service, is_of_task=engine.ledger.calls is None and client in _current.task_clients
+        engine, service, is_of_task=engine.ledger.calls is None and client in current.task_clients
     )
 
 
@@ -116,7 +116,7 @@ class Handle:
         return calls_of(self._owner(), self._service)
 
     def _owner(self) -> Owner:
-        return self._client or _current.current()
+        return self._client or current.current()
 
     def _ask(self, verb: str, payloads: bytes = b"", /, **arguments: object) -> Any:
         """Make a call that the scheduler answers at once, and return its value."""

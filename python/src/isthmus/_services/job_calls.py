@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from .._owner import Owner
 from .._protocol import service_records as records
+from .._tasks.owner import Owner
 from ..errors import UnknownJob
 from .call import Call
 from .calls import Calls

@@ -11,13 +11,13 @@ from functools import partial
 from hashlib import blake2b
 from typing import Any, Final
 
-from .._code import shipment
-from .._command import Command
-from .._engine.engine import Engine
-from .._owner import Owner
 from .._protocol import service_records as records
 from .._protocol import wire
-from .._task import TaskFunction
+from .._session.threads.engine import Engine
+from .._tasks.owner import Owner
+from .._tasks.shipping import shipment
+from .._tasks.task import TaskFunction
+from .._values.command import Command
 from ..errors import LimitExceeded
 from ..options import SwiftFunction, TaskOptions
 from . import jobs, limits

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from .._base.threaded import awaitable
-from .._owner import Owner
+from .._tasks.owner import Owner
 from . import job_definitions
 from .enqueued import EPOCH, JobStatus, check_listing, status_of
 from .handle import calls_of, check_name, microseconds

@@ -10,21 +10,22 @@ from dataclasses import replace
 from hashlib import blake2b
 from typing import Any, Final
 
-from isthmus_bridge import by_value, neutral
+from isthmus_bridge.pickles import by_value
+from isthmus_bridge.values import neutral
 
-from .. import _command
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
-from .._code import shipment
-from .._engine.engine import Engine
-from .._owner import Owner, session_of
-from .._pickling.diagnosis import not_serializable, wrapped
-from .._pickling.packing import Packed, definition_by_name, neutral_arguments, pack
 from .._protocol import service_records as records
 from .._protocol import wire
-from .._task import TaskFunction
-from .._ties.functions import resolved
-from .._ties.values import Tie
+from .._session.threads.engine import Engine
+from .._tasks.owner import Owner, session_of
+from .._tasks.shipping import shipment
+from .._tasks.task import TaskFunction
+from .._tasks.ties.functions import resolved
+from .._tasks.ties.values import Tie
+from .._values import command
+from .._values.pickling.diagnosis import not_serializable, wrapped
+from .._values.pickling.packing import Packed, definition_by_name, neutral_arguments, pack
 from ..errors import LimitExceeded
 from ..options import CONCURRENCY_MAX, SwiftFunction, TaskOptions
 from . import executors, limits
@@ -51,10 +52,10 @@ def describe(
             f"{asked}() cannot use the generator function {name_of(function)}: nobody iterates it, so its "
             "body would never run. Pass a function without yield"
         )
-    if isinstance(function, _command.Command):
-        _command.check_options(function, options)
+    if isinstance(function, command.Command):
+        command.check_options(function, options)
         kind, codec, name = wire.KIND_COMMAND, wire.NEUTRAL, function.name
-        parts = _command.job_parts(function, call)
+        parts = command.job_parts(function, call)
     elif isinstance(function, SwiftFunction):
         kind, codec, name = wire.KIND_SWIFT, wire.NEUTRAL, function.name
         parts = [neutral.pack(name)]

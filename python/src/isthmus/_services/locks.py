@@ -8,7 +8,7 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, Final
 
-from .._owner import Owner
+from .._tasks.owner import Owner
 from ..errors import NotHeld
 from .call import Call, Scope
 from .calls import Calls

@@ -116,7 +116,8 @@ class Message(Generic[T]):
 
 def keep_context(message: Message[Any], queue: str, codec: int, data: bytes) -> None:
     """Give a message the context that its payload has."""
-    from isthmus_bridge import envelopes, hooks
+    from isthmus_bridge.tasks import hooks
+    from isthmus_bridge.values import envelopes
 
     if (fields := envelopes.read(codec, data)) is not None:
         message._context = partial(hooks.around, fields, queue, None, message.deliveries)

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final, NamedTuple
 
-from .. import _requirements
-from .._owner import Owner
 from .._protocol.service_records import call_body
+from .._tasks.owner import Owner
+from .._values import requirements
 from .call import Call
 from .calls import Calls
 from .handle import calls_of
@@ -51,10 +51,10 @@ class NodeInfo:
         anti_affinity: Mapping[str, str] | None = None,
     ) -> int:
         """How many tasks with these options the worker could run at once if it were idle, one per slot."""
-        places = _requirements.places(_requirements.resources(resources) or (), self.resources)
+        places = requirements.places(requirements.resources(resources) or (), self.resources)
         own = (self.labels | {session_label(self.session): "yes"}).items()
-        wanted = set(_requirements.labels("affinity", affinity) or ())
-        avoided = set(_requirements.labels("anti_affinity", anti_affinity) or ())
+        wanted = set(requirements.labels("affinity", affinity) or ())
+        avoided = set(requirements.labels("anti_affinity", anti_affinity) or ())
         return min([self.slots, *places]) if wanted <= own and not avoided & own else 0
 
 

@@ -8,8 +8,8 @@ import sys
 from functools import partial
 from typing import Final
 
-from .._engine.engine import Engine
 from .._protocol.service_records import call_body
+from .._session.threads.engine import Engine
 from .call import Call
 from .calls import Calls
 

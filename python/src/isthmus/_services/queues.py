@@ -8,8 +8,8 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar
 
 from .._base.threaded import awaitable
-from .._owner import Owner
 from .._protocol import service_records as records
+from .._tasks.owner import Owner
 from ..errors import NotHeld
 from . import deliveries, jobs, limits
 from .call import Call, Group

@@ -9,8 +9,8 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from .._base.threaded import awaitable
-from .._owner import Owner
 from .._protocol import service_records as records
+from .._tasks.owner import Owner
 from ..errors import ServiceError
 from . import jobs
 from .call import Call

@@ -7,15 +7,15 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
-from isthmus_bridge.runtime.client_features import hooks
+from isthmus_bridge.base.client_features import hooks
 
 from .._base.threaded import ThreadedCall, Threads, named_after
-from .._engine.waiting import Condition
-from .._map import limits as map_limits
-from .._owner import Owner
-from .._pickling.packing import with_context
 from .._protocol import service_records as records
 from .._protocol.wire import FORM_INLINE
+from .._session.threads.waiting import Condition
+from .._tasks.maps import limits as map_limits
+from .._tasks.owner import Owner
+from .._values.pickling.packing import with_context
 from ..errors import MessageTooLarge
 from . import limits
 from .call import Call, Group, Reply, Window, wait_for_confirmation

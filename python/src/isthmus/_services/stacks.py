@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from .. import _current
+from .._base import current
 from .._base.source_lines import with_source
-from .._engine.engine import Engine
-from .._owner import engine_of
 from .._protocol.service_records import call_body
+from .._session.threads.engine import Engine
+from .._tasks.owner import engine_of
 from .call import Call
 from .handle import calls_in
 from .steps import Steps, ask, run, run_async
@@ -22,7 +22,7 @@ def stack(engine: Engine, task_id: str, is_async: bool) -> Any:
 
 
 def _steps(engine: Engine, task_id: str) -> Steps[str]:
-    is_of_task = any(one.is_open and engine_of(one) is engine for one in _current.task_clients)
+    is_of_task = any(one.is_open and engine_of(one) is engine for one in current.task_clients)
     calls = calls_in(engine, SERVICE, is_of_task=is_of_task)
     # The call cannot overtake the task's submit record, because both pass through one outbox.
     call: Call[str] = Call(calls, call_body(SERVICE, "stack", task_id, b""))

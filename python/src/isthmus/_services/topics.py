@@ -9,8 +9,8 @@ from typing import Any, Final, Generic, Literal, TypeVar
 
 from .._base.interrupts import raise_if_from_handler
 from .._base.threaded import awaitable
-from .._owner import Owner
 from .._protocol import service_records as records
+from .._tasks.owner import Owner
 from ..errors import NotHeld
 from . import limits
 from .call import Items, Stream

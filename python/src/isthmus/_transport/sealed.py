@@ -17,7 +17,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from isthmus_bridge import oldest
+from isthmus_bridge.base import oldest
 
 from .._base import limits
 from .._protocol.chunk_window import ChunkWindow

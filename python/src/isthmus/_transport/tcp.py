@@ -9,7 +9,7 @@ from typing import Any, Final
 import zmq
 from zmq.utils.monitor import parse_monitor_message
 
-from isthmus_bridge import oldest
+from isthmus_bridge.base import oldest
 
 from .._base import limits
 from .._protocol.session import Session

@@ -54,7 +54,7 @@ def _worker(settings: Settings) -> Worker:
         when, why = _failures.get(name, (-math.inf, ""))
         if time.monotonic() < when + limits.CELERY_RELOAD_SECONDS:
             raise ClusterError(why)
-        from isthmus_bridge.state import move_to_new_process
+        from isthmus_bridge.executors.state import move_to_new_process
 
         move_to_new_process(f"the Celery app {name} needs a process that has loaded no app")
     shown.ask()

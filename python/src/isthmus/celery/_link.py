@@ -16,7 +16,8 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from kombu.exceptions import OperationalError
 
-from .. import Client, ClusterError, Job, Queue, Rate, SessionLost, _current
+from .. import Client, ClusterError, Job, Queue, Rate, SessionLost
+from .._base import current
 from .._services.nodes import session_label
 from . import _changes, _checks
 from . import _limits as limits
@@ -87,7 +88,7 @@ class Link:
                     Client(self.address, keys=self.keys, max_tasks_per_child=most),
                     {},
                 )
-                _current.withdraw(self._client)
+                current.withdraw(self._client)
             return self._client
 
     def ask(self, request: Callable[[Client], T]) -> T:

@@ -30,7 +30,7 @@ from kombu.exceptions import OperationalError
 from kombu.serialization import prepare_accept_content
 from kombu.utils import json
 
-from isthmus_bridge.state import keep_for_session
+from isthmus_bridge.executors.state import keep_for_session
 
 from .. import Rate
 from . import _changes, _checks, _marks

@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from isthmus_bridge import cures, oldest
+from isthmus_bridge.base import advice, oldest
 
 if TYPE_CHECKING:
     from ._data import GraphData as GraphData  # the type of `Graph.data`, for annotations
@@ -76,7 +76,8 @@ if not TYPE_CHECKING:  # type checkers would accept any name
             if error.name not in {"numpy", "pyarrow"}:
                 raise
             raise ModuleNotFoundError(
-                f"graphs need {error.name}, which is not installed: " + cures.installing(error.name, "graph"),
+                f"graphs need {error.name}, which is not installed: "
+                + advice.installing(error.name, "graph"),
                 name=error.name,
             ) from None
 

@@ -13,13 +13,13 @@ from typing import Any, Literal, overload
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from isthmus_bridge.files.names import shown, text_of
+from isthmus_bridge.runtime.files.names import shown, text_of
 
-from .._current_client import choose_client
+from .._client.current_client import choose_client
 from .._native import checks
 from .._native.columns import column
 from .._native.tasks import kernel_view, stopping
-from .._places.finding import locate, write
+from .._services.places.finding import locate, write
 from ..client import AnyClient, Client
 from ._files.assembly import check_repeats
 from ._files.layout import Options

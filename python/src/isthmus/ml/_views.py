@@ -7,7 +7,7 @@ import weakref
 from typing import Any, Final
 
 import isthmus
-from isthmus_bridge.runtime.machine import cores
+from isthmus_bridge.base.machine import cores
 
 from ._capacity import capacity
 

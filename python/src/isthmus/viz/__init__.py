@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from isthmus_bridge import cures, oldest
+from isthmus_bridge.base import advice, oldest
 
 if TYPE_CHECKING:
     from ._graphs import graph
@@ -36,7 +36,7 @@ if not TYPE_CHECKING:  # type checkers would accept any name
                 raise
             raise ModuleNotFoundError(
                 f"pictures need {_PACKAGES[error.name]}, which is not installed: "
-                + cures.installing(_PACKAGES[error.name], "viz"),
+                + advice.installing(_PACKAGES[error.name], "viz"),
                 name=error.name,
             ) from None
 

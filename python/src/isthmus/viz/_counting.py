@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from isthmus_bridge.runtime import machine
+from isthmus_bridge.base import machine
 
 from .._native import kernels
 from .._native.tasks import kernel_view, stopping

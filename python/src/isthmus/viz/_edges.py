@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 
-from isthmus_bridge.runtime import machine
+from isthmus_bridge.base import machine
 
 from .._native.tasks import stopping
 from . import _limits as limits

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from isthmus_bridge.files.listing import files_of
+from isthmus_bridge.runtime.files.listing import files_of
 
-from .._current_client import choose_client
+from .._client.current_client import choose_client
 from .._native.tasks import stopping
-from .._places.finding import Source, locate
+from .._services.places.finding import Source, locate
 from ._counting import view_of
 from ._parquet import pieces_of
 from ._pieces import Columns, Piece

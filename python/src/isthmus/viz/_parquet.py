@@ -13,9 +13,9 @@ from urllib.parse import unquote
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from isthmus_bridge.files.listing import Found
-from isthmus_bridge.files.names import is_url, shown
-from isthmus_bridge.files.reading import Copy, FileNotShared, opened
+from isthmus_bridge.runtime.files.listing import Found
+from isthmus_bridge.runtime.files.names import is_url, shown
+from isthmus_bridge.runtime.files.reading import Copy, FileNotShared, opened
 
 from ._limits import GROUP_ROWS_FREE, GROUP_ROWS_PER_BYTE
 from ._tables import check_names

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from isthmus_bridge.runtime import machine
+from isthmus_bridge.base import machine
 
 from . import _tables as tables
 from ._layers import Extent, Part

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from isthmus_bridge.files.names import text_of
+from isthmus_bridge.runtime.files.names import text_of
 
-from .._current_client import choose_client
+from .._client.current_client import choose_client
 from .._native import kernels
 from .._native.tasks import stopping
 from ..future import Future

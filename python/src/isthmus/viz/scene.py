@@ -13,7 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 from PIL import Image as Pillow
 
-from isthmus_bridge.files.names import is_url, shown, text_of
+from isthmus_bridge.runtime.files.names import is_url, shown, text_of
 
 from . import _colors, _grids, _legend, _shading
 from . import _limits as limits
@@ -250,7 +250,7 @@ class Scene:
         if not is_url(name):
             picture.save(path, compress_level=3, quality=95)
             return
-        from .._places.finding import write
+        from .._services.places.finding import write
 
         kind = Pillow.registered_extensions()[path.suffix.lower()]
         picture.save(content := io.BytesIO(), kind, compress_level=3, quality=95)

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from kit.cluster import eventually
 
-from isthmus._backend_worker import limits
-from isthmus._backend_worker.channel import SchedulerChannel
+from isthmus._engines.backend_worker import limits
+from isthmus._engines.backend_worker.channel import SchedulerChannel
 from isthmus._protocol import attempt_records as records
 from isthmus._protocol import wire
 from isthmus._transport.search import Search

@@ -26,8 +26,8 @@ import xarray as xr
 
 import isthmus
 from isthmus import Client
-from isthmus._graph.dask_settings import pickled
-from isthmus_bridge.runtime import dask_settings
+from isthmus._engines.dask.settings import pickled
+from isthmus_bridge.engines.dask import settings as dask_settings
 
 LIBRARIES = (
     ["zarr==3.1.6", "tables==3.12.0"] if sys.version_info >= (3, 11) else ["zarr==2.18.3", "tables==3.10.1"]

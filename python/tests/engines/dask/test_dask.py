@@ -31,19 +31,19 @@ from dask.utils_test import GetFunctionTestMixin, inc
 
 import isthmus
 from isthmus import Client
-from isthmus._engine.waiting import Condition
-from isthmus._graph import limits
-from isthmus._graph.dask_callbacks import Observer
-from isthmus._graph.dask_graph import Graph
-from isthmus._graph.run import Plan
+from isthmus._engines.dask import limits
+from isthmus._engines.dask.callbacks import Observer
+from isthmus._engines.dask.graph import Graph
+from isthmus._engines.dask.run import Plan
+from isthmus._session.threads.waiting import Condition
 
 
 @pytest.fixture(autouse=True)
 def current(cluster: Client) -> Iterator[None]:
     """Make the client the current one without shutting it down at the end."""
-    isthmus._current.enter(cluster)
+    isthmus._base.current.enter(cluster)
     yield
-    isthmus._current.leave(cluster)
+    isthmus._base.current.leave(cluster)
 
 
 class TestDaskGetFunction(GetFunctionTestMixin):

@@ -17,8 +17,8 @@ from dask._task_spec import Task, TaskRef
 from dask.core import flatten
 
 from isthmus import Client
-from isthmus._graph import limits
-from isthmus._graph.dask_shuffle import without_files
+from isthmus._engines.dask import limits
+from isthmus._engines.dask.shuffle import without_files
 
 ROWS = pd.DataFrame({"key": np.arange(200) * 7 % 23, "x": np.arange(200), "text": list("abcd") * 50})
 

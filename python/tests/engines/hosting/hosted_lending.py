@@ -7,8 +7,8 @@ import sys
 
 from kit.cluster import eventually, temporary_cluster
 
-from isthmus._hosting import pool as pools
-from isthmus._hosting.__main__ import connect
+from isthmus._engines.hosting import pool as pools
+from isthmus._engines.hosting.__main__ import connect
 
 
 def free(pool):

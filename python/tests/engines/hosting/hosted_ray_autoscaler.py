@@ -16,7 +16,7 @@ from types import SimpleNamespace
 from kit.cluster import eventually
 
 from isthmus import Client
-from isthmus_bridge.backends import ray_local
+from isthmus_bridge.engines.ray import local as ray_local
 
 HEAD = "f" * 51 + "00000"
 

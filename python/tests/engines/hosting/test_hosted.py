@@ -22,7 +22,7 @@ from provider_suite import *  # noqa: F403
 from scaling_tasks import Gate
 
 from isthmus import Client, ClusterError, TaskLost, TaskRefused, get_client, task
-from isthmus._hosting import node
+from isthmus._engines.hosting import node
 
 
 class Host(engines.Engine):

@@ -7,9 +7,9 @@ import enum
 from typing import Any, Final, NamedTuple
 
 from isthmus_bridge.bindings.to_swift import defaults, mappings, spelling
-from isthmus_bridge.hints import records
-from isthmus_bridge.hints.builders import COLLECTIONS, MAPPINGS
-from isthmus_bridge.hints.forms import FIXED, LITERAL, UNION, Hint
+from isthmus_bridge.values.hints import records
+from isthmus_bridge.values.hints.builders import COLLECTIONS, MAPPINGS
+from isthmus_bridge.values.hints.forms import FIXED, LITERAL, UNION, Hint
 
 #: When a value is sent. These are also the labels in `PythonBinding`.
 ALWAYS: Final = ""

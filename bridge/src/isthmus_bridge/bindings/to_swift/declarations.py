@@ -15,8 +15,8 @@ from isthmus_bridge.bindings.to_swift.catalog import (
     omittable,
 )
 from isthmus_bridge.bindings.to_swift.spelling import block, comment, docstring, listed, quoted
-from isthmus_bridge.hints import records
-from isthmus_bridge.hints.forms import LITERAL, UNION, Hint
+from isthmus_bridge.values.hints import records
+from isthmus_bridge.values.hints.forms import LITERAL, UNION, Hint
 
 _VALUE = "Codable, Hashable, Sendable"
 _DECODE = "init(from decoder: any Decoder) throws"

@@ -13,7 +13,7 @@ import linecache
 from collections.abc import Iterator
 from typing import Any
 
-from isthmus_bridge.hints.scopes import globals_of
+from isthmus_bridge.values.hints.scopes import globals_of
 
 
 def written(holder: Any, name: str) -> ast.expr | None:

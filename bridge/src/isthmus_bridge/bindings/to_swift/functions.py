@@ -12,8 +12,8 @@ from typing import Any, Final
 from isthmus_bridge.bindings.to_swift import defaults, mappings, spelling
 from isthmus_bridge.bindings.to_swift.catalog import ALWAYS, Catalog, Slot, note_on
 from isthmus_bridge.bindings.to_swift.spelling import block, comment, listed, quoted
-from isthmus_bridge.hints import records, signatures
-from isthmus_bridge.hints.forms import ANY, FIXED, NONE, UNPACKED, Hint
+from isthmus_bridge.values.hints import records, signatures
+from isthmus_bridge.values.hints.forms import ANY, FIXED, NONE, UNPACKED, Hint
 
 _UNTYPED: Final = "untyped: "
 _STREAMS: Final = (abc.Iterator, abc.Generator, abc.AsyncIterator, abc.AsyncGenerator)

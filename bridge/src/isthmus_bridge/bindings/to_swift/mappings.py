@@ -12,10 +12,10 @@ from collections import abc
 from typing import Any, Final
 
 from isthmus_bridge.bindings.to_swift import spelling
-from isthmus_bridge.hints import records
-from isthmus_bridge.hints.builders import COLLECTIONS, MAPPINGS
-from isthmus_bridge.hints.forms import ANY, FIXED, LITERAL, NONE, UNION, UNKNOWN, Hint, Recursion
-from isthmus_bridge.hints.leaves import ARRAY, FRAMES, library_name
+from isthmus_bridge.values.hints import records
+from isthmus_bridge.values.hints.builders import COLLECTIONS, MAPPINGS
+from isthmus_bridge.values.hints.forms import ANY, FIXED, LITERAL, NONE, UNION, UNKNOWN, Hint, Recursion
+from isthmus_bridge.values.hints.leaves import ARRAY, FRAMES, library_name
 
 GENERIC_DEPTH_MAX: Final = 12
 """Type arguments inside each other. A class `Nest[T]` with a field `Nest[list[T]]` has no end."""

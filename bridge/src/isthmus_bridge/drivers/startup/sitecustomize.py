@@ -43,8 +43,11 @@ def _adapt(engine):
     # This Python may not have the package, or another release of it.
     spec = importlib.util.spec_from_file_location("isthmus_bridge", os.path.join(_BRIDGE, "__init__.py"))
     assert spec is not None
-    sys.modules.setdefault(spec.name, importlib.util.module_from_spec(spec))
+    assert spec.loader is not None
     try:
+        if spec.name not in sys.modules:
+            sys.modules[spec.name] = importlib.util.module_from_spec(spec)
+            spec.loader.exec_module(sys.modules[spec.name])
         importlib.import_module("isthmus_bridge.drivers.current").adapter().install()
     except Exception as error:
         # Python would go on, and the program might use another engine than that of the cluster.
@@ -62,8 +65,8 @@ def _prepare_debugging():
     assert spec is not None
     sys.modules.setdefault(spec.name, importlib.util.module_from_spec(spec))
     try:
-        importlib.import_module("isthmus_bridge.debugging.listener").start()
-        importlib.import_module("isthmus_bridge.debugging.script_debugger").install()
+        importlib.import_module("isthmus_bridge.runtime.debugging.listener").start()
+        importlib.import_module("isthmus_bridge.runtime.debugging.script_debugger").install()
     except ImportError:
         # The program matters more, and `isthmus stack` says that it tells none.
         return

@@ -10,14 +10,14 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from isthmus_bridge import neutral
 from isthmus_bridge.pickles.bundles import bundled
 from isthmus_bridge.pickles.large_bytes import OUT_OF_BAND_BYTES_MIN, out_of_band, with_out_of_band
 from isthmus_bridge.pickles.later import Later
+from isthmus_bridge.values import neutral
 
 from ..._base import limits
-from ..._engine.engine import Engine
-from ..._pickling.packing import PROTOCOL, Packed, neutral_arguments, pack, too_large
+from ..._session.threads.engine import Engine
+from ..._values.pickling.packing import PROTOCOL, Packed, neutral_arguments, pack, too_large
 from ...errors import LimitExceeded
 
 #: Values of these types never change, and contain nothing that `pack` has to look for.

@@ -3,7 +3,7 @@
 It has no thread. A step is taken by whoever submits a call, reads an answer or drives the link. Steps never
 wait and run no code of the user. A thread that finds another one in a step leaves its work to that one.
 
-The lock of the pool comes after `lead_lock`, and before the other locks of `_ledger`.
+The lock of the pool comes after `lead_lock`, and before the other locks of `_session.ledger`.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from typing import Any, Final
 
 from ..._base.interrupts import is_interactive
 from ..._base.locks import reentrant_lock
-from ..._engine.subtasks import Attempt
-from ..._future_owner import run_callbacks
 from ..._protocol import client_records, wire
-from ..._submitter import Submitter
-from ..._task_table import fail, outcome_lock
+from ..._session.future_owner import run_callbacks
+from ..._session.task_table import fail, outcome_lock
+from ..._session.threads.subtasks import Attempt
+from ..._tasks.submitter import Submitter
 from ...errors import DeadlineExceeded, ForkedClientError
 from .. import limits
 from ..serving import Serving

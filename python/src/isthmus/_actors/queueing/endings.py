@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from ..._task_table import is_unfetched
+from ..._session.task_table import is_unfetched
 from .core import ENDED, PROBED, UNKNOWN, CallQueue, Flight
 from .futures import BLAMELESS, SUSPECT, BatchedFuture
 from .members import Replica

@@ -12,23 +12,23 @@ from contextvars import copy_context
 from functools import partial
 from typing import Any, Final
 
-from isthmus_bridge import neutral
+from isthmus_bridge.base.client_features import hooks
 from isthmus_bridge.runtime import task_end
-from isthmus_bridge.runtime.client_features import hooks
+from isthmus_bridge.values import neutral
 
 from ..._base import limits as client_limits
 from ..._base.interrupts import is_interactive, raise_if_from_handler
 from ..._base.threaded import stop_of_thread
-from ..._engine.subtasks import Attempt, current_attempt
-from ..._engine.waiting import Condition, running_loop
-from ..._future_internals import set_limits
-from ..._link.option_sets import DEFAULTS
-from ..._pickling.diagnosis import not_serializable, wrapped
-from ..._pickling.packing import PROTOCOL, Packed
-from ..._requests.put import put
-from ..._streams.reader import Reader
-from ..._submitter import Submitter
-from ..._task_table import outcome_lock
+from ..._services.streams.reader import Reader
+from ..._session.future_internals import set_limits
+from ..._session.link.option_sets import DEFAULTS
+from ..._session.task_table import outcome_lock
+from ..._session.threads.subtasks import Attempt, current_attempt
+from ..._session.threads.waiting import Condition, running_loop
+from ..._tasks.requests.put import put
+from ..._tasks.submitter import Submitter
+from ..._values.pickling.diagnosis import not_serializable, wrapped
+from ..._values.pickling.packing import PROTOCOL, Packed
 from ...errors import LimitExceeded, PoolFull
 from ...future import Future
 from .. import limits
@@ -199,7 +199,7 @@ class Front(Dispatcher):
         ledger = self.ledger
         set_limits(call, call.kind.limits)
         if hooks:
-            from isthmus_bridge.hooks import envelope
+            from isthmus_bridge.tasks.hooks import envelope
 
             call.envelope = envelope(call.kind.options.name)
         if dependencies:

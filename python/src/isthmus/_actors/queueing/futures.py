@@ -10,14 +10,24 @@ from contextvars import Context
 from struct import Struct
 from typing import Any, Final, Protocol, TypeVar
 
-from ... import _outcomes as outcomes
-from ..._awaiting import ASYNCIO, blocked_on, goes_on
 from ..._base.interrupts import raise_if_from_handler
 from ..._base.limits import INLINE_BYTES_MAX
-from ..._engine.engine import Engine
-from ..._future_owner import Awaited
 from ..._protocol import wire
-from ..._task_table import EXCEPTION, NOTHING, PICKLED, RAW, VALUE, Callbacks, fail, outcome_lock, settle
+from ..._session.awaiting import ASYNCIO, blocked_on, goes_on
+from ..._session.future_owner import Awaited
+from ..._session.task_table import (
+    EXCEPTION,
+    NOTHING,
+    PICKLED,
+    RAW,
+    VALUE,
+    Callbacks,
+    fail,
+    outcome_lock,
+    settle,
+)
+from ..._session.threads.engine import Engine
+from ..._values import outcomes
 from ...future import Future
 from .members import Form
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from ..._link.option_sets import OptionSet, option_set
+from ..._session.link.option_sets import OptionSet, option_set
 from ...future import Future
 from ...options import TaskOptions
 from .. import limits

@@ -11,15 +11,16 @@ from contextvars import Context
 from itertools import groupby
 from typing import Any, Final
 
-from isthmus_bridge import actors, envelopes
+from isthmus_bridge.tasks import actors
+from isthmus_bridge.values import envelopes
 
 from ..._base import limits
-from ..._future_internals import set_limits
-from ..._link.swift_definitions import swift_number
-from ..._pickling.packing import Packed
 from ..._protocol import wire
-from ..._submitter import StaleNumber, Submitter
-from ..._task_table import fail
+from ..._session.future_internals import set_limits
+from ..._session.link.swift_definitions import swift_number
+from ..._session.task_table import fail
+from ..._tasks.submitter import StaleNumber, Submitter
+from ..._values.pickling.packing import Packed
 from ...errors import ClusterError, LimitExceeded, SessionLost
 from ...options import ActorRole, SwiftFunction, TaskOptions
 from . import arguments

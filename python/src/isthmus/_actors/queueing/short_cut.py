@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from ..._base.limits import INLINE_BYTES_MAX
 from ..._protocol import wire
-from ..._submitter import StaleNumber
+from ..._tasks.submitter import StaleNumber
 from ...errors import ClusterError
 from .. import limits
 from .core import READY, CallQueue, Flight

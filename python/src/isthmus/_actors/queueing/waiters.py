@@ -13,8 +13,8 @@ from collections.abc import Callable
 from typing import Any
 
 from ..._base.threaded import call_in_loop
-from ..._direct.answers import EPOLL
-from ..._direct.limits import CONNECTIONS_MAX, READ_SECONDS
+from ..._session.direct.answers import EPOLL
+from ..._session.direct.limits import CONNECTIONS_MAX, READ_SECONDS
 
 #: For `select.epoll`: input, reported once for each message. Only Linux has these names.
 _NEW_INPUT = 1 | 1 << 31

@@ -13,8 +13,8 @@ from typing import Any
 
 import pyarrow as pa
 
-from isthmus_bridge.files.listing import files_of
-from isthmus_bridge.files.names import shown, text_of
+from isthmus_bridge.runtime.files.listing import files_of
+from isthmus_bridge.runtime.files.names import shown, text_of
 
 from ...client import Client
 from .._files.reading import read

@@ -8,7 +8,7 @@ import signal
 import sys
 from concurrent.futures import CancelledError
 
-from isthmus_bridge import oldest
+from isthmus_bridge.base import oldest
 
 from ...errors import IsthmusError, LimitExceeded
 from .arguments import parse, with_flags

@@ -14,8 +14,8 @@ from typing import IO, Any, Final
 import pyarrow as pa
 import pyarrow.csv
 
-from isthmus_bridge.files import stores
-from isthmus_bridge.files.names import is_url, shown
+from isthmus_bridge.runtime.files import stores
+from isthmus_bridge.runtime.files.names import is_url, shown
 
 _ENDINGS: Final = (".parquet", ".csv", ".tsv", ".csv.gz", ".tsv.gz")
 

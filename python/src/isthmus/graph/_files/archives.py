@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from importlib import import_module
 from typing import IO, Any, Final
 
-from isthmus_bridge import cures, oldest
+from isthmus_bridge.base import advice, oldest
 
 from .._notes import Note
 from .columns import listed, shown
@@ -42,7 +42,7 @@ def library(name: str) -> Any:
     except ModuleNotFoundError as error:
         raise ModuleNotFoundError(
             f"this format needs {error.name}, which is not installed: "
-            + cures.installing(error.name or name, "graph"),
+            + advice.installing(error.name or name, "graph"),
             name=error.name,
         ) from None
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from isthmus_bridge.files.reading import FileNotShared as FileNotShared  # noqa: PLC0414 - old pickles
+from isthmus_bridge.runtime.files.reading import FileNotShared as FileNotShared  # noqa: PLC0414 - old pickles
 
 from ...errors import IsthmusError
 

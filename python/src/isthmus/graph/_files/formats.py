@@ -7,7 +7,7 @@ from collections import deque
 from dataclasses import replace
 from typing import Final
 
-from isthmus_bridge.files.listing import Found
+from isthmus_bridge.runtime.files.listing import Found
 
 from .._kernels.library import NODES_MAX
 from .._notes import Note

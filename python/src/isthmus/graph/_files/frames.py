@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from ..._current_client import choose_client
+from ..._client.current_client import choose_client
 from ..._native.tasks import kernel_view
 from .._attributes import attach
 from .._ids import Ids

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from ..._native.tasks import kernel_view, stopping
-from ..._places.finding import Source, locate
+from ..._services.places.finding import Source, locate
 from .._data import Span
 from .._notes import Note
 from .._tasks.progress import Bar

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pyarrow as pa
 
-from isthmus_bridge.files.listing import Found
+from isthmus_bridge.runtime.files.listing import Found
 
 from .._notes import Note
 from .columns import Columns, known_ends, listed, positions, shown

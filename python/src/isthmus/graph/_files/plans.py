@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import pyarrow as pa
 
-from isthmus_bridge.files.listing import Found, files_of
-from isthmus_bridge.files.names import is_url, text_of
+from isthmus_bridge.runtime.files.listing import Found, files_of
+from isthmus_bridge.runtime.files.names import is_url, text_of
 
 from ..._native.columns import column
-from ..._places.finding import Source
+from ..._services.places.finding import Source
 from .columns import known_ends, shown
 from .formats import layout_of
 from .layout import MIXED_DIRECTIONS, Layout, Options

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from ..._current_client import choose_client
+from ..._client.current_client import choose_client
 from ..._native.tasks import kernel_view
 from .._attributes import attach
 from .._data import GraphData

@@ -18,9 +18,9 @@ from typing import IO, Any, Final
 import numpy as np
 import pyarrow as pa
 
-from isthmus_bridge.files.listing import Found, files_of
-from isthmus_bridge.files.names import shown
-from isthmus_bridge.files.reading import Copy, is_fetched_whole, opened
+from isthmus_bridge.runtime.files.listing import Found, files_of
+from isthmus_bridge.runtime.files.names import shown
+from isthmus_bridge.runtime.files.reading import Copy, is_fetched_whole, opened
 
 from .._notes import Note
 from .archives import TOO_LARGE, member_of, sheet_of

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from ..._current_client import choose_client
+from ..._client.current_client import choose_client
 from ..._native import checks
 from ..._native.columns import column
 from ...client import AnyClient

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from ..._current_client import choose_client
+from ..._client.current_client import choose_client
 from .._data import Floats, Nodes
 from .._kernels.building import Repeats
 from .._tasks import work

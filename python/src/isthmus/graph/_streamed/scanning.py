@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from ..._current_client import choose_client
+from ..._client.current_client import choose_client
 from ..._native.tasks import kernel_view, stopping
 from .._data import Span
 from .._files.assembly import repeat_notes, stored_ids, with_ids

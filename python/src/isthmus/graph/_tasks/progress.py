@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any, TypeVar
 
-from isthmus_bridge import cures
+from isthmus_bridge.base import advice
 
-from ..._current_client import get_client
+from ..._client.current_client import get_client
 from ..._native.kernels import reporting
 from ...client import Client
 from ...errors import IsthmusError
@@ -35,7 +35,7 @@ def is_wanted(progress: bool | None) -> bool:
     if progress and not has_tqdm:
         raise ImportError(
             "progress bars are drawn by tqdm, which is not installed: "
-            + cures.installing("tqdm", "progress"),
+            + advice.installing("tqdm", "progress"),
             name="tqdm",
         )
     return has_tqdm

@@ -11,7 +11,7 @@ from typing import Any, Final, Literal, NamedTuple, TypeVar
 import cloudpickle
 
 from isthmus import ClusterError
-from isthmus_bridge import cures, oldest
+from isthmus_bridge.base import advice, oldest
 
 T = TypeVar("T")
 
@@ -110,7 +110,7 @@ class Rank:
             import_module("xgboost")
         except ImportError as error:
             raise ImportError(
-                "Rank.xgboost needs XGBoost on the workers: " + cures.installing("xgboost>=2.1")
+                "Rank.xgboost needs XGBoost on the workers: " + advice.installing("xgboost>=2.1")
             ) from error
         oldest.require("xgboost")
         from xgboost import collective, tracker

@@ -18,8 +18,8 @@ from importlib import import_module
 from typing import Any, Final
 
 from isthmus import ClusterError
-from isthmus_bridge import oldest
-from isthmus_bridge.runtime.after_import import after_import
+from isthmus_bridge.base import oldest
+from isthmus_bridge.base.after_import import after_import
 
 from . import network, ports
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from isthmus_bridge.runtime.after_import import after_import
+from isthmus_bridge.base.after_import import after_import
 
 
 def register() -> None:
@@ -13,7 +13,7 @@ def register() -> None:
 
 
 def _backend(**settings: Any) -> Any:
-    from isthmus_bridge import oldest
+    from isthmus_bridge.base import oldest
 
     oldest.require("joblib")
     from .backend import IsthmusBackend

@@ -6,7 +6,7 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge import cures, oldest
+from isthmus_bridge.base import advice, oldest
 
 if TYPE_CHECKING:
     from isthmus import Client, TaskView
@@ -28,7 +28,7 @@ def joblib(
     try:
         from joblib import parallel_config
     except ImportError as error:
-        raise ImportError("isthmus.ml.joblib needs joblib: " + cures.installing("joblib>=1.5")) from error
+        raise ImportError("isthmus.ml.joblib needs joblib: " + advice.installing("joblib>=1.5")) from error
     from .backend import IsthmusBackend
 
     # joblib passes settings on only to a backend that it makes itself.

@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import isthmus
-from isthmus_bridge import cures, oldest
+from isthmus_bridge.base import advice, oldest
 
 from .._views import estimated_slots
 
@@ -48,7 +48,7 @@ def optimize(
         import optuna
     except ImportError as error:
         raise ImportError(
-            "isthmus.ml.optimize needs Optuna: " + cures.installing("optuna", "optuna")
+            "isthmus.ml.optimize needs Optuna: " + advice.installing("optuna", "optuna")
         ) from error
     from .switchboard import Switchboard
     from .threads import InContext, note_errors

@@ -14,7 +14,7 @@ from typing import Any, Final
 import optuna
 
 import isthmus
-from isthmus_bridge import oldest
+from isthmus_bridge.base import oldest
 
 from .messages import Question, Target, pack, pack_error, send_now, unpack
 from .unanswered import lookout

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import optuna
 
-from isthmus_bridge import oldest
+from isthmus_bridge.base import oldest
 
 #: Earlier versions may never look at the threads of the last trials.
 _RAISES_ALL_SINCE: Final = (5, 1)

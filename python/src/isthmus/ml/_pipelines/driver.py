@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from isthmus import FIRST_COMPLETED, Client, Future, wait
-from isthmus_bridge.files.names import without_secrets
+from isthmus_bridge.runtime.files.names import without_secrets
 
 from .._output import show_output
 from . import records

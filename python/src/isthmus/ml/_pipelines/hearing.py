@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from isthmus_bridge.files.names import shown
+from isthmus_bridge.runtime.files.names import shown
 
-from ..._places.finding import HERE, Search, Source
-from ..._places.workers import Workers
+from ..._services.places.finding import HERE, Search, Source
+from ..._services.places.workers import Workers
 from .limits import SENT_BYTES_MAX
 
 

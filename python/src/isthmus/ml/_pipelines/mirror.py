@@ -10,8 +10,8 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from isthmus_bridge.files import stores
-from isthmus_bridge.files.names import joined
+from isthmus_bridge.runtime.files import stores
+from isthmus_bridge.runtime.files.names import joined
 
 
 class Mirror:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from isthmus import Client, get_client, task
 from isthmus.options import TaskOptions
-from isthmus_bridge.files.names import is_url, joined, text_of
+from isthmus_bridge.runtime.files.names import is_url, joined, text_of
 
 from . import records
 from .driver import Driver, Planned

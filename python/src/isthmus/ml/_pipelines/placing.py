@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from isthmus import Client, NodeInfo
-from isthmus_bridge.cached.directory import opened, substitute
-from isthmus_bridge.files.names import is_url, shown
+from isthmus_bridge.runtime.files.names import is_url, shown
+from isthmus_bridge.tasks.cached.directory import opened, substitute
 
-from ..._places import finding
-from ..._places.finding import Search, Source
-from ..._places.workers import ANY, Workers, answers
+from ..._services.places import finding
+from ..._services.places.finding import Search, Source
+from ..._services.places.workers import ANY, Workers, answers
 from .hearing import Need, having_all, heard
 from .stamps import paths_in
 from .steps import Step, has_engine, language, option_of

@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass, field, fields
 from pathlib import Path
 from typing import Any, Final
 
-from isthmus_bridge.files.names import shown, without_secrets
+from isthmus_bridge.runtime.files.names import shown, without_secrets
 
 from .limits import RECALLED_RUNS, RECORDED_CHARACTERS_MAX
 

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from isthmus import LimitExceeded
-from isthmus_bridge.files.listing import fixed_part, walk
-from isthmus_bridge.files.reading import opened, stamp_of
-from isthmus_bridge.shipping import folders
+from isthmus_bridge.runtime.files.listing import fixed_part, walk
+from isthmus_bridge.runtime.files.reading import opened, stamp_of
+from isthmus_bridge.runtime.shipping import folders
 
-from ..._places.finding import Source
+from ..._services.places.finding import Source
 from .limits import SENT_BYTES_MAX
 from .stamps import objects_in
 

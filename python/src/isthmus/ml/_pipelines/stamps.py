@@ -12,8 +12,8 @@ from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from isthmus_bridge.files.listing import files_of, walk
-from isthmus_bridge.files.reading import digest
+from isthmus_bridge.runtime.files.listing import files_of, walk
+from isthmus_bridge.runtime.files.reading import digest
 
 from .limits import HASHED_FILE_BYTES_MAX
 from .steps import Step

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from isthmus import Client, Future, TaskFunction, TaskRefused, TaskView
 from isthmus.options import TaskOptions
-from isthmus_bridge.files.names import is_url
+from isthmus_bridge.runtime.files.names import is_url
 from isthmus_bridge.runtime.guests import WARNING, warn_once
 
 from . import tasks

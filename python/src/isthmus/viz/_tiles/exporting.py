@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from isthmus_bridge.files.names import is_url, shown, text_of
+from isthmus_bridge.runtime.files.names import is_url, shown, text_of
 
 from . import files, limits
 from .marks import Mark

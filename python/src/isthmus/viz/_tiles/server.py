@@ -21,7 +21,7 @@ from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from typing import Any
 
-from ..._hyperlink import Hyperlink
+from ..._base.hyperlink import Hyperlink
 from . import files, limits
 from .pyramid import Pyramid
 from .strangers import Strangers

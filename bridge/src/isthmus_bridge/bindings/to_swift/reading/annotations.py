@@ -18,9 +18,19 @@ from typing import Any, Final
 from isthmus_bridge.bindings.to_swift import mappings
 from isthmus_bridge.bindings.to_swift.reading import sources
 from isthmus_bridge.bindings.to_swift.reading.sources import Body, Definition, Outside, last_name
-from isthmus_bridge.hints import forms
-from isthmus_bridge.hints.forms import ANY, FIXED, LITERAL, NONE, UNION, UNKNOWN, UNPACKED, Hint, Recursion
-from isthmus_bridge.hints.scopes import Scope
+from isthmus_bridge.values.hints import forms
+from isthmus_bridge.values.hints.forms import (
+    ANY,
+    FIXED,
+    LITERAL,
+    NONE,
+    UNION,
+    UNKNOWN,
+    UNPACKED,
+    Hint,
+    Recursion,
+)
+from isthmus_bridge.values.hints.scopes import Scope
 
 _TRANSPARENT: Final = {"Annotated", "ClassVar", "Final", "Required", "NotRequired", "ReadOnly", "InitVar"}
 _SIMPLER: Final = {

@@ -22,8 +22,8 @@ from isthmus_bridge.bindings.to_swift.reading.annotations import (
     variables_in,
 )
 from isthmus_bridge.bindings.to_swift.reading.sources import FUNCTIONS, Definition, decorators
-from isthmus_bridge.hints import records, signatures
-from isthmus_bridge.hints.forms import NONE, Hint
+from isthmus_bridge.values.hints import records, signatures
+from isthmus_bridge.values.hints.forms import NONE, Hint
 
 CONTEXT: Final = contextlib.AbstractContextManager
 

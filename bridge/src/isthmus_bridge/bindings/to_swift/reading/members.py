@@ -26,8 +26,8 @@ from isthmus_bridge.bindings.to_swift.reading.annotations import (
 )
 from isthmus_bridge.bindings.to_swift.reading.callables import Input, Overload
 from isthmus_bridge.bindings.to_swift.reading.sources import FUNCTIONS, Definition, decorators, last_name
-from isthmus_bridge.hints import records, signatures
-from isthmus_bridge.hints.forms import ANY, NONE, UNKNOWN, Hint
+from isthmus_bridge.values.hints import records, signatures
+from isthmus_bridge.values.hints.forms import ANY, NONE, UNKNOWN, Hint
 
 #: Swift's names for special methods.
 SPECIAL: Final = {

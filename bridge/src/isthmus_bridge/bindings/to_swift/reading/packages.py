@@ -15,8 +15,8 @@ from isthmus_bridge.bindings.to_swift import spelling
 from isthmus_bridge.bindings.to_swift.reading import callables, members, sources
 from isthmus_bridge.bindings.to_swift.reading.members import Attribute, Method
 from isthmus_bridge.bindings.to_swift.reading.sources import FUNCTIONS, Definition
-from isthmus_bridge.hints import signatures
-from isthmus_bridge.hints.forms import Hint
+from isthmus_bridge.values.hints import signatures
+from isthmus_bridge.values.hints.forms import Hint
 
 #: These are no part of an interface, and importing them may run a program.
 _NOT_IMPORTED: Final = spelling.words(

@@ -16,8 +16,8 @@ from isthmus_bridge.bindings.to_swift.writing import crossing
 from isthmus_bridge.bindings.to_swift.writing.crossing import ANYTHING, PLAIN, Crossing, Way
 from isthmus_bridge.bindings.to_swift.writing.orders import GENERIC_KEY, KEY, Order, ordered_mapping
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, needs_building
-from isthmus_bridge.hints import records
-from isthmus_bridge.hints.forms import ANY, UNION, Hint
+from isthmus_bridge.values.hints import records
+from isthmus_bridge.values.hints.forms import ANY, UNION, Hint
 
 
 class Call:

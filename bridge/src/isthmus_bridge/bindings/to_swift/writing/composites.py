@@ -10,8 +10,8 @@ from isthmus_bridge.bindings.to_swift.reading import members
 from isthmus_bridge.bindings.to_swift.spelling import block, comment, listed, quoted
 from isthmus_bridge.bindings.to_swift.writing.crossing import Composite, Crossing, escaping, text, title_of
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry
-from isthmus_bridge.hints.builders import MAPPINGS
-from isthmus_bridge.hints.forms import UNION, Hint
+from isthmus_bridge.values.hints.builders import MAPPINGS
+from isthmus_bridge.values.hints.forms import UNION, Hint
 
 _READ: Final = "fileprivate init(_reading _c: PythonBinding.Cursor) async throws"
 _PART: Final = "var pythonPart: PythonBinding.Part"

@@ -20,9 +20,9 @@ from isthmus_bridge.bindings.to_swift.reading.annotations import (
 )
 from isthmus_bridge.bindings.to_swift.spelling import quoted
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, is_value, needs_building
-from isthmus_bridge.hints import records
-from isthmus_bridge.hints.builders import COLLECTIONS, MAPPINGS
-from isthmus_bridge.hints.forms import ANY, FIXED, LITERAL, NONE, UNION, Hint, union
+from isthmus_bridge.values.hints import records
+from isthmus_bridge.values.hints.builders import COLLECTIONS, MAPPINGS
+from isthmus_bridge.values.hints.forms import ANY, FIXED, LITERAL, NONE, UNION, Hint, union
 
 #: In a template, this stands for the Swift value or for the cursor. No name or literal contains it.
 HOLE: Final = "\0"

@@ -15,8 +15,8 @@ from isthmus_bridge.bindings.to_swift.spelling import block, comment, listed, qu
 from isthmus_bridge.bindings.to_swift.writing import composites, crossing, instances
 from isthmus_bridge.bindings.to_swift.writing.methods import Holder
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, is_value
-from isthmus_bridge.hints import records
-from isthmus_bridge.hints.forms import Hint
+from isthmus_bridge.values.hints import records
+from isthmus_bridge.values.hints.forms import Hint
 
 MARK: Final = "// Format 2."
 #: For a parameter whose class takes plain values, such as `numbers.Real`, `Sized` or a protocol.

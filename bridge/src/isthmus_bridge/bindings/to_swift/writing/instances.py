@@ -13,7 +13,7 @@ from isthmus_bridge.bindings.to_swift.spelling import block, comment, quoted
 from isthmus_bridge.bindings.to_swift.writing import crossing, methods
 from isthmus_bridge.bindings.to_swift.writing.methods import Holder
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry
-from isthmus_bridge.hints.forms import ANY, Hint
+from isthmus_bridge.values.hints.forms import ANY, Hint
 
 
 def declare(registry: Registry, kind: type) -> list[str]:

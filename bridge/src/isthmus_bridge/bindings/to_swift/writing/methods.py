@@ -19,7 +19,7 @@ from isthmus_bridge.bindings.to_swift.writing.calls import Call
 from isthmus_bridge.bindings.to_swift.writing.crossing import Crossing
 from isthmus_bridge.bindings.to_swift.writing.orders import ordered_mapping, orders
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, is_value
-from isthmus_bridge.hints.forms import NONE, Hint
+from isthmus_bridge.values.hints.forms import NONE, Hint
 
 DISFAVOURED: Final = "@_disfavoredOverload"
 

@@ -10,8 +10,8 @@ from isthmus_bridge.bindings.to_swift import mappings
 from isthmus_bridge.bindings.to_swift.reading.annotations import within
 from isthmus_bridge.bindings.to_swift.reading.callables import Input
 from isthmus_bridge.bindings.to_swift.writing.registry import is_value
-from isthmus_bridge.hints.builders import MAPPINGS
-from isthmus_bridge.hints.forms import ANY, UNION, Hint
+from isthmus_bridge.values.hints.builders import MAPPINGS
+from isthmus_bridge.values.hints.forms import ANY, UNION, Hint
 
 _TEXT: Final = "Swift.StringProtocol & Sendable"
 KEY: Final = "_Key"

@@ -20,9 +20,9 @@ from isthmus_bridge.bindings.to_swift.reading.annotations import (
 from isthmus_bridge.bindings.to_swift.reading.callables import Input, Overload
 from isthmus_bridge.bindings.to_swift.writing.crossing import awaited, is_async
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, is_value
-from isthmus_bridge.hints import records
-from isthmus_bridge.hints.builders import COLLECTIONS, MAPPINGS
-from isthmus_bridge.hints.forms import ANY, FIXED, LITERAL, NONE, UNION, UNPACKED, Hint
+from isthmus_bridge.values.hints import records
+from isthmus_bridge.values.hints.builders import COLLECTIONS, MAPPINGS
+from isthmus_bridge.values.hints.forms import ANY, FIXED, LITERAL, NONE, UNION, UNPACKED, Hint
 
 
 def prepared(registry: Registry, overloads: list[Overload], known: list[Variable]) -> list[Overload]:

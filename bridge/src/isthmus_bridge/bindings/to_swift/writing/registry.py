@@ -16,10 +16,10 @@ from isthmus_bridge.bindings.to_swift.catalog import Catalog
 from isthmus_bridge.bindings.to_swift.reading import members, sources
 from isthmus_bridge.bindings.to_swift.reading.annotations import Variable, aliases, variables_in, within
 from isthmus_bridge.bindings.to_swift.reading.packages import Namespace
-from isthmus_bridge.hints import records
-from isthmus_bridge.hints.builders import COLLECTIONS, MAPPINGS
-from isthmus_bridge.hints.forms import ANY, FIXED, LITERAL, NONE, UNION, Hint, Recursion
-from isthmus_bridge.hints.leaves import library_name
+from isthmus_bridge.values.hints import records
+from isthmus_bridge.values.hints.builders import COLLECTIONS, MAPPINGS
+from isthmus_bridge.values.hints.forms import ANY, FIXED, LITERAL, NONE, UNION, Hint, Recursion
+from isthmus_bridge.values.hints.leaves import library_name
 
 #: What Swift's values arrive as, and the abstract classes of those.
 _ARRIVING: Final = spelling.words("""

@@ -1,0 +1,1 @@
+"""What all layers may use: limits, the base exception, and facts about the machine and its libraries."""

@@ -1,0 +1,1 @@
+"""Celery: its backend, its driver, and its tasks and canvases as the functions of tasks."""

@@ -1,0 +1,60 @@
+"""Signatures and canvases of Celery as functions."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from isthmus_bridge.base.released_names import keep_released_names
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+__all__ = ["Message", "run_bare", "steps"]
+
+
+class Message(NamedTuple):
+    """A signature that the backend sends as `delay` does, with these arguments before those of the call."""
+
+    signature: Any
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+
+    def __call__(self, *_: Any, **__: Any) -> Any:
+        """Raise `TypeError`: the backend has not taken it."""
+        raise TypeError(
+            f"the backend cannot send the signature of {self.signature['task']}: it must be of this release "
+            "of isthmus, and able to import what the signature contains"
+        )
+
+
+def steps(signature: Any, *, only_last: bool = False) -> Iterator[Any]:
+    """The signatures of single tasks in a canvas; or only those whose results make up its value."""
+    kind, inner = signature.get("subtask_type"), signature["kwargs"]
+    if kind == "chord":
+        parts = [] if only_last else _listed(inner["header"])
+        parts += _listed(inner["body"] or ())
+    elif kind in {"chain", "group"}:
+        parts = _listed(inner["tasks"])[-1 if only_last and kind == "chain" else 0 :]
+    elif signature["task"] in {"celery.chunks", "celery.map", "celery.starmap"}:
+        parts = [] if only_last else [inner["task"]]
+    else:
+        parts = []
+        yield signature
+    for part in parts:
+        yield from steps(part, only_last=only_last)
+
+
+def _listed(tasks: Any) -> list[Any]:
+    return [tasks] if isinstance(tasks, dict) else list(tasks)
+
+
+def run_bare(tasks: list[Any], signature: Any, /, *args: Any, **kwargs: Any) -> Any:
+    """Run a signature in this process. Unpickling `tasks` has imported the app that its names refer to."""
+    if tasks:
+        tasks[0].app.set_current()
+    if signature.get("subtask_type"):
+        return signature.apply(args, kwargs).get()
+    return signature(*args, **kwargs)
+
+
+keep_released_names(__name__)

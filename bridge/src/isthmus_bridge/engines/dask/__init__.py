@@ -1,0 +1,1 @@
+"""Dask: its backend, its driver, and the tasks that stand in for its shuffles, locks and graphs."""

@@ -1,0 +1,194 @@
+"""Admits drivers at Dask's scheduler, and removes those of which no client and no task is left."""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+import contextlib
+import pickle
+import sys
+import time
+from typing import Any, Final
+
+import dask.config
+import distributed
+from dask.utils import stringify
+
+from isthmus_bridge.engines.dask.driver.graph import MARK
+from isthmus_bridge.engines.dask.driver.values import servers
+from isthmus_bridge.engines.dask.driver.worker import keep as keep_on_worker
+from isthmus_bridge.engines.dask.driver.worker import restart as restart_on_worker
+
+CREATING: Final[dict[str, Any]] = {
+    "publish_put": lambda scheduler: scheduler.extensions["publish"].datasets,
+    "queue_create": lambda scheduler: scheduler.extensions["queues"].queues,
+    "variable_set": lambda scheduler: scheduler.extensions["variables"].variables,
+    "register_nanny_plugin": lambda scheduler: scheduler.nanny_plugins,
+    "register_scheduler_plugin": lambda scheduler: scheduler.plugins,
+}
+"""The requests that make something which outlives its client, and where that is kept by name."""
+LOOK_SECONDS: Final = 0.1
+"""How soon the end of a driver is noticed."""
+LEAVE_SECONDS: Final = 10.0
+"""How long a clean-up waits for that. Tasks that another client wants too go on."""
+
+
+def _mark(task: Any) -> str:
+    return str((task.annotations or {}).get(MARK, ""))
+
+
+class _Plugin(distributed.SchedulerPlugin):  # type: ignore[misc]
+    """There is one for each cluster object of a driver, with the same name as its plugin on the workers."""
+
+    def __init__(self, scheduler: Any, mark: str, client: str, pickled: bytes, *, is_own: bool) -> None:
+        self.mark, self.name, self.clients = mark, f"{MARK}:{mark}", [client]
+        self._scheduler, self._is_own = scheduler, is_own
+        self.is_leaving = self._has_warned = False
+        self._witness: Any = None
+        scheduler.add_plugin(self, name=self.name)
+        self.started = asyncio.Event()
+        self._serving = asyncio.ensure_future(self._serve(pickled))
+
+    def has_tasks(self) -> bool:
+        """Even a finished task needs the driver's code, because Dask repeats it if its result is lost."""
+        tasks = self._scheduler.tasks
+        if self._witness is None or tasks.get(self._witness.key) is not self._witness:
+            self._witness = next((one for one in tasks.values() if _mark(one) == self.mark), None)
+        return self._witness is not None
+
+    async def _serve(self, pickled: bytes) -> None:
+        scheduler = self._scheduler
+        try:
+            scheduler.worker_plugins[self.name] = pickled
+            # Dask's own method fails if a worker dies meanwhile.
+            message = {"op": "plugin-add", "plugin": pickled, "name": self.name}
+            await scheduler.broadcast(msg=message, on_error="ignore")
+            del message, pickled
+            self.started.set()
+            while scheduler.status != distributed.Status.closed and (self.clients or self.has_tasks()):
+                await asyncio.sleep(LOOK_SECONDS)
+                self.clients = [one for one in self.clients if one in scheduler.client_comms]
+            self.is_leaving = True
+            # The first is this one. Its process tears down the program's own plugins.
+            names = [name for name in scheduler.worker_plugins if name.startswith(self.name)]
+            for name in names:
+                del scheduler.worker_plugins[name]
+            for name in names:
+                await scheduler.broadcast(msg={"op": "plugin-remove", "name": name}, on_error="ignore")
+        finally:
+            self.started.set()
+            scheduler.plugins.pop(self.name, None)
+
+    async def on_workers(self, function: Any, *args: Any) -> None:
+        """Call a function of `worker` on each worker."""
+        message = {"op": "run", "function": pickle.dumps(function), "args": pickle.dumps((self.mark, *args))}
+        await self._scheduler.broadcast(msg=message, on_error="ignore")
+
+    def update_graph(self, scheduler: Any, *, client: str, tasks: Any, annotations: Any, **_: Any) -> None:
+        for key, mark in annotations.get(MARK, {}).items():
+            if mark == self.mark and self._is_own:
+                # The backend's own cluster allows no failure, because Isthmus repeats its calls.
+                scheduler.tasks[key].suspicious = -dask.config.get("distributed.scheduler.allowed-failures")
+        if client in self.clients and not self._has_warned:
+            own = {"", self.mark.partition("-")[0]}
+            if shared := [key for key in tasks if _mark(scheduler.tasks[key]).partition("-")[0] not in own]:
+                self._has_warned = True
+                self._write(
+                    2,
+                    f"isthmus: Dask reuses results that another driver has under the same keys, such as "
+                    f"{shared[0]!r}. Unless that is intended, let Dask choose the keys\n",
+                )
+
+    def log_event(self, topic: str, msg: Any) -> None:
+        if topic == MARK and msg[0] == self.mark:
+            self._write(*msg[1:])
+
+    def _write(self, descriptor: int, text: str) -> None:
+        client = next((one for one in self.clients if one in self._scheduler.clients), None)
+        if client is None:
+            sys.stderr.write(text)
+        else:
+            event = time.time(), {"args": (text,), "file": descriptor, "end": "", "flush": True}
+            self._scheduler.client_send(client, {"op": "event", "topic": "print", "event": event})
+
+
+def _plugins(scheduler: Any) -> dict[str, _Plugin]:
+    return {one.mark: one for name, one in scheduler.plugins.items() if name.startswith(f"{MARK}:")}
+
+
+async def join(mark: str, client: str, pickled: bytes, is_own: bool, dask_scheduler: Any) -> bool:
+    """Add a client of a driver. If that is refused, it asks again with the plugin for the workers."""
+    scheduler, until = dask_scheduler, time.monotonic() + LEAVE_SECONDS
+    if scheduler.address not in servers:
+        servers.append(scheduler.address)
+    # The client registers through another connection.
+    while client not in scheduler.client_comms and time.monotonic() < until:
+        await asyncio.sleep(0.01)
+    while (plugin := _plugins(scheduler).get(mark)) and plugin.is_leaving:
+        await asyncio.sleep(LOOK_SECONDS)
+    if plugin is not None:
+        plugin.clients.append(client)
+    elif pickled:
+        plugin = _Plugin(scheduler, mark, client, pickled, is_own=is_own)
+    else:
+        return False
+    await plugin.started.wait()
+    return True
+
+
+def lasting(marks: list[str], dask_scheduler: Any) -> list[str]:
+    """Those marks of which tasks are left."""
+    return [mark for mark, one in _plugins(dask_scheduler).items() if mark in marks and one.has_tasks()]
+
+
+async def keep(mark: str, pickled: bytes, dask_scheduler: Any) -> None:
+    """Give present and later workers the files of a driver that leaves."""
+    if (plugin := _plugins(dask_scheduler).get(mark)) and not plugin.is_leaving:
+        dask_scheduler.worker_plugins[plugin.name] = pickled
+        await plugin.on_workers(keep_on_worker, pickled)
+
+
+async def restart(mark: str, dask_scheduler: Any) -> None:
+    """What `Client.restart` does to a cluster, for one driver."""
+    plugin = _plugins(dask_scheduler)[mark]
+    for client in plugin.clients:
+        with contextlib.suppress(KeyError):
+            keys = [one.key for one in dask_scheduler.clients[client].wants_what]
+            dask_scheduler.client_releases_keys(keys, client)
+            dask_scheduler.client_send(client, {"op": "restart"})
+    await plugin.on_workers(restart_on_worker)
+
+
+def announce(verb: str, names: set[Any], dask_scheduler: Any) -> list[str]:
+    """The notes for those of the names that are new."""
+    return [ascii((verb, name)) for name in names if name not in CREATING[verb](dask_scheduler)]
+
+
+async def clean_up(name: str, notes: list[str], dask_scheduler: Any) -> None:
+    """See `adapter.clean_up`."""
+    scheduler, until = dask_scheduler, time.monotonic() + LEAVE_SECONDS
+    for note in filter(None, map(ast.literal_eval, notes)):
+        await _remove(scheduler, *note)
+    # Until they have been stopped, its tasks may submit further ones.
+    while time.monotonic() < until:
+        for client, state in list(scheduler.clients.items()):
+            if client.startswith(("fire-and-forget", "Client-worker-")):
+                keys = [one.key for one in state.wants_what if _mark(one).startswith(name)]
+                scheduler.client_releases_keys(keys, client)
+                if keys:
+                    why = {"reason": "its driver was stopped"}
+                    scheduler.client_send(client, {"op": "cancelled-keys", "keys": keys, **why})
+        if not any(mark.startswith(name) for mark in _plugins(scheduler)):
+            return
+        await asyncio.sleep(LOOK_SECONDS)
+
+
+async def _remove(scheduler: Any, verb: str, name: Any) -> None:
+    if CREATING[verb](scheduler).pop(name, None) is None or verb == "register_scheduler_plugin":
+        return
+    if verb == "register_nanny_plugin":
+        await scheduler.broadcast(msg={"op": "plugin_remove", "name": name}, nanny=True, on_error="ignore")
+    else:
+        # Dask holds their futures in the name of such a client.
+        kind = "published" if verb == "publish_put" else verb.partition("_")[0]
+        scheduler.remove_client(f"{kind}-{stringify(name)}")

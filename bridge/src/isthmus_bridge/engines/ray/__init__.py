@@ -1,0 +1,1 @@
+"""Ray: its backend, its driver, and its remote functions as the functions of tasks."""

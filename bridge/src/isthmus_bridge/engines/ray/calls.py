@@ -1,0 +1,50 @@
+"""Remote functions, classes and methods of Ray as functions."""
+
+from __future__ import annotations
+
+import os
+from functools import partial
+from typing import Any
+
+from isthmus_bridge.base.adapters import RAY
+from isthmus_bridge.base.released_names import keep_released_names
+
+__all__ = ["Body", "call_method"]
+
+
+class Body(partial):  # type: ignore[type-arg]
+    """The function or class inside `ray.remote`, which may run outside of Ray."""
+
+    variables: tuple[tuple[str, str], ...] = ()
+    """Those of its `runtime_env`, unless Ray sets them."""
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Call it. Outside of Ray, its first use of Ray would start a cluster that is open to the network."""
+        # In a driver, and on a node that Ray hosts, RAY_ADDRESS leads to the running cluster.
+        if "ISTHMUS_ON_RAY" not in os.environ and os.environ.get("ISTHMUS_DRIVES") != "ray":
+            hook = RAY.if_imported("auto_init_hook")
+            if hook is None:
+                os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"
+            else:
+                hook.enable_auto_connect = False
+        os.environ.update(self.variables)
+        try:
+            return super().__call__(*args, **kwargs)
+        except Exception as error:
+            if type(error).__name__ == "RaySystemError" and "has not been started" in str(error):
+                # Ray's own advice is `ray.init()`, which would start that cluster.
+                raise type(error)('this task runs outside of Ray: give it the option drives="ray"') from error
+            raise
+
+
+def call_method(method: Any, /, *args: Any, **kwargs: Any) -> Any:
+    """In a worker of Ray, call the method of one of its actors."""
+    import ray
+
+    try:
+        return ray.get(method.remote(*args, **kwargs))
+    except ray.exceptions.RayTaskError as error:
+        raise error.cause from None
+
+
+keep_released_names(__name__)

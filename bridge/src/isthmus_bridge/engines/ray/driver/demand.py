@@ -1,0 +1,135 @@
+"""Ends the wait for work that needs what only the arguments of `ray.init` have declared.
+
+These would describe a new cluster, but a driver joins one. Ray then waits for ever for a machine that has
+such a resource. A program that merely declares one keeps running.
+"""
+
+from __future__ import annotations
+
+import functools
+import time
+from typing import TYPE_CHECKING, Any, Final
+
+from isthmus_bridge.base.adapters import RAY
+from isthmus_bridge.drivers import limits
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+__all__ = ["Shortage", "shortage"]
+
+
+class Shortage:
+    """See the module."""
+
+    def __init__(self) -> None:
+        self._declared: dict[str, float] = {}
+        """Only the resources of which no machine has so much."""
+        self._ask_at = 0.0
+        self._ask: Callable[[], list[tuple[bool, dict[str, float]]]] = list
+
+    def declare(self, settings: dict[str, Any], get: Any, *, is_client: bool) -> str:
+        """Note the arguments of `ray.init` once it has connected. Returns words about what is lacking."""
+        import ray
+
+        declared = {"CPU": settings.get("num_cpus"), "GPU": settings.get("num_gpus")}
+        declared |= settings.get("resources") or {}
+        self._declared = {name: one for name, one in declared.items() if one and one > max(_amounts(name))}
+        self._ask = functools.partial(_demands(), RAY.init_grpc_channel)
+        if is_client:
+            self._ask = lambda: get(ray.remote(num_cpus=0)(_demands()).remote(RAY.init_grpc_channel))
+        self._ask_at = time.monotonic() + limits.DEMAND_SECONDS
+        return ", ".join(f"{name}={sum(_amounts(name)):g}" for name in self._declared)
+
+    def checking_get(self, usual: Any) -> Any:
+        """A replacement of `ray.get`."""
+        from ray.exceptions import GetTimeoutError, RayTaskError
+
+        @functools.wraps(usual)
+        def get(*args: Any, timeout: float | None = None, **settings: Any) -> Any:
+            began = time.monotonic()
+            while (turn := self._turn(began, timeout)) is not None:
+                try:
+                    return usual(*args, timeout=turn, **settings)
+                except GetTimeoutError as error:
+                    if isinstance(error, RayTaskError):
+                        raise
+            return usual(*args, timeout=self._rest(began, timeout), **settings)
+
+        return get
+
+    def checking_wait(self, usual: Any) -> Any:
+        """A replacement of `ray.wait`."""
+
+        @functools.wraps(usual)
+        def wait(*args: Any, timeout: float | None = None, **settings: Any) -> Any:
+            began = time.monotonic()
+            while (turn := self._turn(began, timeout)) is not None:
+                ready, others = usual(*args, timeout=turn, **settings)
+                if len(ready) >= settings.get("num_returns", 1) or not others:
+                    return ready, others
+            return usual(*args, timeout=self._rest(began, timeout), **settings)
+
+        return wait
+
+    def _rest(self, began: float, timeout: float | None) -> float | None:
+        if not self._declared or timeout is None or timeout <= 0:
+            return timeout
+        return max(began + timeout - time.monotonic(), 0.001)
+
+    def _turn(self, began: float, timeout: float | None) -> float | None:
+        """How long to wait before the next check; None if the caller's own timeout applies."""
+        if not self._declared:
+            return None
+        if time.monotonic() >= self._ask_at:
+            self._ask_at = time.monotonic() + limits.DEMAND_SECONDS
+            self._check()
+        rest = self._rest(began, timeout)
+        return limits.DEMAND_SECONDS if rest is None or rest > limits.DEMAND_SECONDS else None
+
+    def _check(self) -> None:
+        import ray
+
+        for is_group, needs in self._ask() if ray.is_initialized() else ():
+            for name in needs.keys() & self._declared.keys():
+                most = sum(_amounts(name)) if is_group else max(_amounts(name))
+                if most < needs[name] <= self._declared[name]:
+                    raise RuntimeError(
+                        f"Ray waits for {name}={needs[name]:g}, but its cluster offers at most {most:g}. A "
+                        "driver joins that cluster, so ray.init cannot add resources: use a cluster that has "
+                        "them. If its autoscaler will add them, remove them from ray.init"
+                    )
+
+
+def _amounts(name: str) -> list[float]:
+    import ray
+
+    return [0.0, *(node["Resources"].get(name, 0.0) for node in ray.nodes() if node["Alive"])]
+
+
+def _demands() -> Callable[[Any], list[tuple[bool, dict[str, float]]]]:
+    # It is local, so that it is pickled by value. Ray's workers may not have this package.
+    def demands(open_channel: Any) -> list[tuple[bool, dict[str, float]]]:
+        """What each waiting placement group, or else task or actor, needs."""
+        import collections
+
+        import ray
+        from ray.core.generated.gcs_service_pb2 import GetAllResourceUsageRequest
+        from ray.core.generated.gcs_service_pb2_grpc import NodeResourceInfoGcsServiceStub
+
+        context, unlimited = ray.get_runtime_context(), [("grpc.max_receive_message_length", -1)]
+        with open_channel(context.gcs_address, unlimited) as channel:
+            usage = NodeResourceInfoGcsServiceStub(channel).GetAllResourceUsage(GetAllResourceUsageRequest())
+        shapes = usage.resource_usage_data.resource_load_by_shape.resource_demands
+        found = [(False, dict(one.shape)) for one in shapes]
+        for group in usage.resource_usage_data.placement_group_load.placement_group_data:
+            if group.creator_job_id.hex() == context.get_job_id():
+                bundles = [dict(bundle.unit_resources) for bundle in group.bundles]
+                found += [(False, bundle) for bundle in bundles]
+                found.append((True, dict(sum(map(collections.Counter, bundles), collections.Counter()))))
+        return found
+
+    return demands
+
+
+shortage: Final = Shortage()

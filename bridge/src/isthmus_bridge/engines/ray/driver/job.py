@@ -1,0 +1,149 @@
+"""The `runtime_env` of a driver's job on Ray, which is the same for every cluster.
+
+Its `working_dir` is an archive that no other job has, because Ray shares the copy of equal content among
+jobs. Workers that can reach the driver's own folder work there, as after a plain `ray.init()`; see
+`startup.sitecustomize`.
+"""
+
+from __future__ import annotations
+
+import inspect
+import json
+import os
+import shutil
+import sys
+import time
+import warnings
+import zipfile
+from pathlib import Path
+from typing import Any, Final
+
+from isthmus_bridge.base.adapters import RAY
+from isthmus_bridge.drivers import current, limits, run_folder
+from isthmus_bridge.engines.ray.driver.startup import sitecustomize as startup
+from isthmus_bridge.runtime import path_order
+
+__all__ = ["runtime_env"]
+
+_OF_THE_DRIVER: Final = frozenset({"PYTHONPATH", "RAY_ADDRESS", "RAY_CLIENT_MODE"})
+_DOLLAR: Final = "$${ISTHMUS_NEVER_SET}"
+"""Ray expands the variables in a value, and then drops the unknown ones. That leaves a plain `$` of this."""
+
+
+def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -> dict[str, Any]:
+    """Add to what the program has given, which has precedence. `scratch` must exist until it is uploaded."""
+    shipped, own = current.shipped(), dict(given.get("env_vars") or {})
+    variables = {
+        name: startup.UNSET if value is None else value
+        for name, value in current.changed_variables().items()
+        if name not in _OF_THE_DRIVER
+    }
+    # Ray refuses values that are no texts.
+    plain = {name: value for name, value in own.items() if isinstance(value, str) and "$" not in value}
+    known = {name: value for name, value in variables.items() if name not in own} | plain
+    run = _description(shipped, known) | {"keeps_copy": bool(given.get("working_dir"))}
+    escaped = {name: value.replace("$", _DOLLAR) for name, value in variables.items()}
+    if not (shipped.working_dir or shipped.modules) and (given.get("image_uri") or given.get("container")):
+        # Ray allows no files beside an image.
+        return given | {
+            "env_vars": {name: one for name, one in escaped.items() if one != startup.UNSET} | own
+        }
+    escaped[startup.RUN + current.name()] = json.dumps(run).replace("$", _DOLLAR)
+    # A task may replace either this or the working_dir, so both have the module.
+    modules = [*(given.get("py_modules") or ()), startup.__file__]
+    found = given | {"env_vars": escaped | own, "py_modules": modules}
+    archive = Path(scratch, "working_dir.zip")
+    if not given.get("working_dir"):
+        _pack_folder(archive, shipped, 0 if has_one_machine else limits.ARCHIVE_BYTES_MAX)
+    elif not _pack_given(archive, given):
+        modules += sorted(str(one) for one in _children(shipped.modules))
+        return found
+    with zipfile.ZipFile(archive, "a", strict_timestamps=False) as packed:
+        if startup.RUN_FILE not in packed.namelist():
+            packed.writestr(startup.RUN_FILE, json.dumps(run | {"variables": known}))
+        if "sitecustomize.py" not in packed.namelist():
+            packed.write(startup.__file__, "sitecustomize.py")
+        for path in _below(shipped.modules):
+            packed.write(path, Path(startup.MODULES, path.relative_to(shipped.modules or "")))
+    return found | {"working_dir": str(archive)}
+
+
+def _description(shipped: current.Shipped, variables: dict[str, str]) -> dict[str, Any]:
+    root = os.path.dirname(shipped.working_dir or shipped.modules or "")
+    folder, script = os.getcwd(), os.path.dirname(os.path.realpath(sys.argv[0] if sys.argv else ""))
+    listed, last = (
+        [os.path.abspath(one) for one in os.environ.get(name, "").split(os.pathsep) if one]
+        for name in ("PYTHONPATH", path_order.VARIABLE)
+    )
+    # Without a working_dir, Ray itself would add the first two.
+    inner = [os.path.abspath(one) for one in sys.path if isinstance(one, str)]
+    first = [one for one in inner if one == script or (root and one.startswith(root + os.sep))] + [folder]
+    first += [one for one in listed if not path_order.is_startup(one)]
+    return {
+        "name": current.name(),
+        "started": time.time(),
+        "root": root,
+        "working_dir": shipped.working_dir,
+        "modules": shipped.modules,
+        "folder": folder,
+        "place": startup.place_of(folder),
+        "first": [one for one in dict.fromkeys(first) if one not in last or one in {script, folder}],
+        "last": [one for one in listed if one in last],
+        "checksums": {name: current.checksum(value) for name, value in variables.items()},
+    }
+
+
+def _children(folder: str | None) -> list[Path]:
+    return [one for one in Path(folder).iterdir() if one.name != "__pycache__"] if folder else []
+
+
+def _below(folder: str | None) -> list[Path]:
+    """Its files and folders."""
+    found = _children(folder)
+    for path in found:
+        found += _children(str(path)) if path.is_dir() and not path.is_symlink() else []
+    return [path for path in found if path.is_file() or path.is_dir()]
+
+
+def _pack_folder(archive: Path, shipped: current.Shipped, room: int) -> None:
+    """The files that the program has written so far are left out if they take more than `room` bytes."""
+    if shipped.working_dir is None:
+        return
+    paths = {str(path.relative_to(shipped.working_dir)): path for path in _below(shipped.working_dir)}
+    sent = run_folder.sent(os.path.dirname(shipped.working_dir))
+    if sum(path.stat().st_size for path in paths.values()) > room:
+        # An archive cannot have a name that is not in UTF-8.
+        wanted = (name for name, path in paths.items() if name in sent or path.is_dir())
+        paths = {name: paths[name] for name in wanted if room or name.isprintable()}
+        if room:
+            warnings.warn(
+                f"the folder of this driver has more than {room >> 20} MiB, so Ray's other machines get "
+                "only the files that its client has sent",
+                RuntimeWarning,
+                stacklevel=4,
+            )
+    with zipfile.ZipFile(archive, "w", strict_timestamps=False) as packed:
+        for name, path in paths.items():
+            packed.write(path, name)
+
+
+def _pack_given(archive: Path, given: dict[str, Any]) -> bool:
+    """Pack the program's own working_dir by the rules of Ray. Returns false if it is no local one."""
+    source = given["working_dir"]
+    if not isinstance(source, (str, Path)):
+        return False
+    if not os.path.isdir(source):
+        is_archive = str(source).endswith(".zip") and zipfile.is_zipfile(source)
+        if is_archive:
+            shutil.copyfile(source, archive)
+        return is_archive
+    how: dict[str, Any] = {}
+    # Earlier releases always respect the file.
+    if "include_gitignore" in inspect.signature(RAY.create_package).parameters:
+        how["include_gitignore"] = os.environ.get("RAY_RUNTIME_ENV_IGNORE_GITIGNORE") != "1"
+
+    def pack(folder: str, excludes: list[str] | None) -> None:
+        RAY.create_package(folder, archive, excludes=excludes, **how)
+
+    RAY.upload_working_dir(dict(given), upload_fn=pack, **how)
+    return True

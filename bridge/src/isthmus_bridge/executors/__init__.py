@@ -1,0 +1,1 @@
+"""What runs only inside `isthmus-executor`: its loop, its guests, and the objects that Swift holds."""

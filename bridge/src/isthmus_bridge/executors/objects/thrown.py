@@ -1,0 +1,69 @@
+"""Makes an exception of what Swift has thrown in a closure or in the body of `with`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import _isthmus
+from isthmus_bridge.base.released_names import keep_released_names
+from isthmus_bridge.cancellation import TaskCancelled
+from isthmus_bridge.executors.objects import scopes
+from isthmus_bridge.executors.objects.limits import RAISED_KEPT_MAX
+
+from ...base.exceptions import IsthmusError
+
+
+class SwiftError(IsthmusError):
+    """An error of Swift, with its text."""
+
+    swift_type = ""
+    swift_callback = 0
+    """By this, Swift finds the original error if Python does not catch this one."""
+
+
+_raised: dict[str, BaseException] = {}
+"""The latest exceptions of calls, by the id of their task."""
+
+_catchers: set[int] = set()
+
+
+def begin_catching(catcher: object) -> None:
+    """Keep exceptions from now on, because they may pass through Swift code and come back."""
+    _catchers.add(id(catcher))
+
+
+def end_catching(catcher: object) -> None:
+    """Undo `begin_catching`, if it was called."""
+    _catchers.discard(id(catcher))
+    if not _catchers:
+        _raised.clear()
+
+
+def remember(error: BaseException, scope: scopes.Scope) -> None:
+    """The running task, a call in this scope, ends with this exception."""
+    if (attempt := _isthmus.running()) is None:
+        return
+    for raised in [one.raised for one in scope.chain()[:-1]] + ([_raised] if _catchers else []):
+        raised[f"{attempt[0]:016x}-{attempt[1]}"] = error
+        if len(raised) > RAISED_KEPT_MAX + 1:
+            # The first one stays, because a task group of Swift throws that.
+            del raised[list(raised)[1]]
+
+
+def exception(kind: str, *parts: Any) -> BaseException:
+    """The exception for a description by `PythonFunction.told`."""
+    if kind == "cancelled":
+        return TaskCancelled()
+    if kind == "raise":
+        made = parts[0]() if isinstance(parts[0], type) and issubclass(parts[0], BaseException) else parts[0]
+        return made if isinstance(made, BaseException) else TypeError(f"{made!r} is not an exception")
+    swift_type, text, callback, task = parts
+    for raised in (scopes.present().raised, _raised):
+        if task in raised:
+            return raised[task]
+    error = SwiftError(text)
+    error.swift_type, error.swift_callback = swift_type, callback
+    return error
+
+
+keep_released_names(__name__)

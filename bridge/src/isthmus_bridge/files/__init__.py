@@ -1,1 +1,0 @@
-"""Paths and URLs as one process sees them. `isthmus._places` decides whose view counts."""

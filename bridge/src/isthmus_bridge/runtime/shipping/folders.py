@@ -1,0 +1,210 @@
+"""Keeps the files of clients on this machine, below one root for all executors of a user.
+
+Shipped code is in a folder that the worker names and removes; see `CodeFolders.swift`. Files that have to
+outlast their client, such as those of a pipeline, are in one folder for each content.
+
+Changes are made under a lock on the root. A process holds a shared lock on each folder that it uses, and the
+system releases it however the process ends.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import stat
+import time
+from typing import TYPE_CHECKING, Final
+
+from isthmus_bridge.runtime.shipping.limits import (
+    ABANDONED_SECONDS_MIN,
+    UNUSED_FOLDERS_MAX,
+    UNUSED_SECONDS_MAX,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+__all__ = [
+    "ROOT",
+    "File",
+    "Folder",
+    "check_names",
+    "digest",
+    "is_as_sent",
+    "locked_root",
+    "remove_unused",
+    "write_for_worker",
+]
+
+File = tuple[bytes, bool]
+"""The content, and whether it is executable."""
+
+# Read once, because the environment of a session must not move it.
+ROOT: Final = os.path.abspath(
+    os.environ.get("ISTHMUS_CODE_DIR")
+    or os.path.join(os.environ.get("TMPDIR") or "/tmp", f"isthmus-code-{os.geteuid()}")
+)
+_PREFIX: Final = "code-"
+_OF_A_WORKER: Final = "worker-"
+_LAST_FILE: Final = "complete"
+
+
+@contextlib.contextmanager
+def locked_root() -> Iterator[None]:
+    """Make the root if it is missing, and lock it. Raises `OSError` if other users could put code there."""
+    advice = "start the worker with ISTHMUS_CODE_DIR set to a folder that only its user can write to"
+    try:
+        os.makedirs(ROOT, 0o700, exist_ok=True)
+        descriptor = os.open(ROOT, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    except OSError as error:
+        raise OSError(f"{ROOT} cannot be used for the code of clients ({error.strerror}): {advice}") from None
+    try:
+        found = os.fstat(descriptor)
+        if found.st_uid != os.geteuid() or found.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
+            raise PermissionError(
+                f"other users can change {ROOT}, which is for the code of clients: {advice}"
+            )
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def digest(files: Mapping[str, File]) -> str:
+    """Identifies these files. Raises `ValueError` for a name that would leave their folder."""
+    import hashlib
+
+    check_names(files)
+    whole = hashlib.sha256()
+    for name, (content, is_executable) in sorted(files.items()):
+        whole.update(b"%s\0%d %d\0" % (os.fsencode(name), is_executable, len(content)))
+        whole.update(content)
+    return whole.hexdigest()[:32]
+
+
+def check_names(names: Iterable[str]) -> None:
+    """Raise `ValueError` for a name that would leave its folder."""
+    for name in names:
+        if "\0" in name or not {"", ".", ".."}.isdisjoint(name.split("/")):
+            raise ValueError(f"{name!r} is not a name inside the folder of the code")
+
+
+def write_for_worker(folder: str, files: Mapping[str, File]) -> str:
+    """Write those of the files that are missing in this folder below `ROOT`, and return its path.
+
+    They all get one time of modification in the past. By that, the worker tells what tasks have changed.
+    """
+    check_names(files)
+    path = os.path.join(ROOT, folder)
+    with locked_root():
+        os.makedirs(path, 0o700, exist_ok=True)
+        # Never closed: the worker has no lock if a cleaner of temporary files has removed its folder.
+        fcntl.flock(os.open(os.path.dirname(path), os.O_RDONLY | os.O_DIRECTORY), fcntl.LOCK_SH)
+        try:
+            sent = os.stat(os.path.join(path, _LAST_FILE)).st_mtime
+        except FileNotFoundError:
+            # Some file systems count in steps of two seconds.
+            sent = int(time.time()) - 2
+            remove_unused()
+        for name, file in (*files.items(), (_LAST_FILE, (b"", False))):
+            if not os.path.lexists(os.path.join(path, name)):
+                _write(path, name, file, sent)
+    return path
+
+
+def is_as_sent(folder: str, name: str) -> bool:
+    """Whether this file is known to be as `write_for_worker` has left it."""
+    try:
+        return os.stat(f"{folder}/{name}").st_mtime_ns == os.stat(f"{folder}/{_LAST_FILE}").st_mtime_ns
+    except OSError:
+        return False
+
+
+def _write(folder: str, name: str, file: File, modified: float | None = None) -> None:
+    (content, is_executable), path = file, os.path.join(folder, name)
+    os.makedirs(os.path.dirname(path), 0o700, exist_ok=True)
+    partial = os.path.join(folder, "partial")
+    with contextlib.suppress(FileNotFoundError):
+        os.remove(partial)
+    with open(partial, "xb") as written:
+        # Read-only, because the tasks of other clients with the same content use them too.
+        os.fchmod(written.fileno(), 0o500 if is_executable else 0o400)
+        written.write(content)
+    if modified is not None:
+        os.utime(partial, (modified, modified))
+    os.replace(partial, path)
+
+
+class Folder:
+    """A folder with the given files, which stays until `release`. Files that differ are written again."""
+
+    def __init__(self, files_digest: str, files: Mapping[str, File]) -> None:
+        self.path = os.path.join(ROOT, _PREFIX + files_digest)
+        with locked_root():
+            is_new = not os.path.isdir(self.path)
+            os.makedirs(self.path, 0o700, exist_ok=True)
+            self._descriptor = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
+            try:
+                fcntl.flock(self._descriptor, fcntl.LOCK_SH)
+                os.utime(self.path)
+                if is_new:
+                    remove_unused()
+                for name, file in files.items():
+                    self._provide(name, file)
+            except BaseException:
+                self.release()
+                raise
+
+    def release(self) -> None:
+        """This process does not need the folder any more."""
+        # A task may have closed all descriptors.
+        with contextlib.suppress(OSError):
+            os.close(self._descriptor)
+
+    def _provide(self, name: str, file: File) -> None:
+        with contextlib.suppress(OSError), open(os.path.join(self.path, name), "rb") as present:
+            if present.read(len(file[0]) + 1) == file[0]:
+                return
+        _write(self.path, name, file)
+
+
+def remove_unused() -> None:
+    """Remove what is too old or too much. The caller has locked the root."""
+    now, kept = time.time(), 0
+    with os.scandir(ROOT) as listing:
+        entries = [entry for entry in listing if entry.name.startswith((_PREFIX, _OF_A_WORKER))]
+    for entry in sorted(entries, key=_changed, reverse=True):
+        age = now - _changed(entry)
+        # What cannot be removed now, or is in use, is tried again the next time.
+        with contextlib.suppress(OSError):
+            if entry.name.startswith(_OF_A_WORKER):
+                if age > ABANDONED_SECONDS_MIN:
+                    _raise_if_used(entry.path)
+                    _remove(entry.path)
+                continue
+            _raise_if_used(entry.path)
+            kept += 1
+            if age > UNUSED_SECONDS_MAX or kept > UNUSED_FOLDERS_MAX:
+                _remove(entry.path)
+
+
+def _remove(folder: str) -> None:
+    import shutil
+
+    shutil.rmtree(folder)
+
+
+def _changed(entry: os.DirEntry[str]) -> float:
+    try:
+        return entry.stat(follow_symlinks=False).st_mtime
+    except OSError:
+        return 0.0
+
+
+def _raise_if_used(path: str) -> None:
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    finally:
+        os.close(descriptor)

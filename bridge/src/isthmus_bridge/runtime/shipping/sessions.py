@@ -1,0 +1,180 @@
+"""What each session has asked of this executor: its code and variables, and a number of tasks.
+
+Both clients send `set_up` as a setup: once before their initializer, and once for each restart, then only
+with the files that have changed. The worker reads these too; see `SessionEnvironments.swift`. It gives a
+process only sessions with equal code and variables, so those of the first session are set once, for all.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from typing import TYPE_CHECKING, Final
+
+from isthmus_bridge.base.released_names import keep_released_names
+from isthmus_bridge.runtime.log_records import LEVEL_VARIABLE, root_level
+from isthmus_bridge.runtime.shipping import folders, modules
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+__all__ = ["FORMAT", "PLANNED", "WITH_PACKAGES", "Tenant", "set_up", "tenants"]
+
+FORMAT: Final = "isthmus-code/1"
+"""The first argument of `set_up`. It marks such a setup, and has a version because journals store it."""
+WITH_PACKAGES: Final = FORMAT + " packages "
+"""Takes its place, followed by one line with the request. The worker reads that before any executor does."""
+PLANNED: Final = "planned: "
+"""Begins the reason for a replacement that a client has asked for. The worker does not log it as a fault."""
+
+
+class Tenant:
+    """The wishes of one session."""
+
+    def __init__(self, session: int) -> None:
+        self.session = session
+        self.files: dict[str, folders.File] = {}
+        """Those that have arrived, until the session's setups are complete."""
+        self.has_working_dir = False
+        self.env: dict[str, str] = {}
+        self.packages = ""
+        """The request for the environment in which this process was started."""
+        self.restarts: dict[int, int] = {}
+        """The number of restarts that have arrived, by session: its own, and those from which it descends."""
+        self.tasks_left: int | None = None
+
+
+class Tenants:
+    """The sessions of this process that have such wishes."""
+
+    def __init__(self) -> None:
+        self.by_session: dict[int, Tenant] = {}
+        self.current: Tenant | None = None
+        """The one whose task is running."""
+        self.setting_up = 0
+        """The session whose setup is running."""
+        self.is_frozen = False
+        """Whether the process has become an actor's, whose callers must not change it."""
+        self.when_forgotten: list[Callable[[int], object]] = []
+        self.for_all_tasks: Callable[[Callable[[], object]], object] = lambda change: change()
+        """Makes a change to the process that no task undoes."""
+        self.write = folders.write_for_worker
+        """Writes the files, and returns where they are."""
+        self.is_settled = False
+        """Whether the process has its code and variables."""
+        self.files: Mapping[str, folders.File] = {}
+        self.folder = ""
+        """Where these files are; empty without shipped code."""
+
+    def of(self, session: int) -> Tenant:
+        """The wishes of a session, which may be new."""
+        return self.by_session.setdefault(session, Tenant(session))
+
+    def use(self, tenant: Tenant | None) -> None:
+        """A task or an initializer of this session is next."""
+        self.current = tenant
+        root_level.lower(tenant.env.get(LEVEL_VARIABLE, "") if tenant else "")
+
+    def settle(self, tenant: Tenant, folder: str) -> None:
+        """Give the process the code and variables of a session, unless it has them from an earlier one."""
+        files, tenant.files = tenant.files, {}
+        variables = dict(tenant.env)
+        level = variables.pop(LEVEL_VARIABLE, None)
+        if not self.is_settled and (folder or variables):
+            path = self.write(folder, files) if folder else ""
+
+            def change() -> None:
+                python_path = variables.pop("PYTHONPATH", "")
+                os.environ.update(variables)
+                modules.enter(path, files, tenant.has_working_dir, python_path)
+
+            self.for_all_tasks(change)
+            self.files, self.folder, self.is_settled = files, path, True
+        # Sessions that differ only in this variable share their executors.
+        if level is not None:
+            os.environ[LEVEL_VARIABLE] = level
+        self.use(tenant)
+
+    def forget(self, session: int) -> None:
+        """A session has ended."""
+        gone = self.by_session.pop(session, None)
+        if gone is None:
+            return
+        if gone is self.current:
+            self.use(None)
+        for action in self.when_forgotten:
+            action(session)
+
+
+tenants: Final = Tenants()
+
+
+def set_up(
+    _format: str,
+    *,
+    files: Mapping[str, bytes] | None = None,
+    executable: Sequence[str] = (),
+    removed: Sequence[str] = (),
+    has_working_dir: bool = False,
+    env: Mapping[str, str] | None = None,
+    max_tasks: int = 0,
+    restart: int = 0,
+    inherited: Sequence[Sequence[int]] = (),
+    packages_need_a_newer_worker: bool = False,
+    folder: str | None = None,
+) -> None:
+    """Add to the wishes of the session whose setup this is.
+
+    Args:
+        _format: `FORMAT`, or `WITH_PACKAGES` and a request.
+        files: new and changed files, by their names below `WORKING` and `MODULES`.
+        executable: those of them that are programs.
+        removed: files of earlier setups that are gone.
+        has_working_dir: whether tasks run in `WORKING`.
+        env: environment variables.
+        max_tasks: after how many tasks of the session a process is replaced; 0 for never.
+        restart: the number of the restart that this setup asks for; 0 for none.
+        inherited: pairs of a session from which this one descends, and the number of its restarts. These
+            count for this one too, and it shares the folder of that session.
+        packages_need_a_newer_worker: whether there is a request. An older worker refuses it with this name.
+        folder: where the files belong, below `folders.ROOT`. Only the worker gives it, in a call of its own
+            that says that the setups are complete.
+    """
+    if "_isthmus" not in sys.modules:
+        _set_up_engine(bool(files) or has_working_dir or packages_need_a_newer_worker, env)
+        return
+    if tenants.is_frozen:
+        return
+    tenant = tenants.of(tenants.setting_up)
+    if folder is not None:
+        tenants.settle(tenant, folder)
+        return
+    if tenant.restarts.get(tenant.session, -1) >= restart:
+        # A repeated setup would bring back the files of an earlier version.
+        return
+    if packages_need_a_newer_worker:
+        from isthmus_bridge.runtime.shipping import built
+
+        built.keep()
+        tenant.packages = _format.removeprefix(WITH_PACKAGES).rstrip("\n")
+    for name in removed:
+        tenant.files.pop(name, None)
+    programs = set(executable)
+    tenant.files |= {name: (bytes(content), name in programs) for name, content in (files or {}).items()}
+    tenant.has_working_dir |= has_working_dir
+    tenant.env |= env or {}
+    tenant.tasks_left = max_tasks or tenant.tasks_left
+    tenant.restarts |= {pair[0]: pair[1] for pair in inherited} | {tenant.session: restart}
+
+
+def _set_up_engine(has_code: bool, env: Mapping[str, str] | None) -> None:
+    """The processes of an engine are not ours to replace, and run the calls of several sessions at once."""
+    if has_code:
+        raise RuntimeError(
+            "packages, py_modules and working_dir work only on the workers of Isthmus, and this task runs "
+            'on an engine: submit it with backend="native", or install the code there'
+        )
+    os.environ.update(env or {})
+
+
+keep_released_names(__name__)

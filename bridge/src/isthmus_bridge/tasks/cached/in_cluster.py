@@ -1,0 +1,90 @@
+"""Results in the cache of the cluster, and the lock that lets equal calls run once."""
+
+from __future__ import annotations
+
+import contextlib
+import pickle
+import struct
+from collections.abc import AsyncIterator, Iterator
+from typing import Any, Final
+
+from isthmus_bridge.base import client_features
+from isthmus_bridge.tasks.cached.entries import Entry
+
+__all__ = ["NAME", "TOKEN", "InCluster", "turn", "turn_async"]
+
+NAME: Final = "isthmus.tasks"
+#: Clients answer repeated calls themselves only while this key keeps its value.
+TOKEN: Final = "token"
+#: The time of storing, and the size of the fingerprint. That and the pickle follow.
+_HEAD: Final = struct.Struct("<dI")
+
+
+class InCluster:
+    """The results of one function. Has the interface of `Directory`."""
+
+    def __init__(self, handle: bytes, group: str) -> None:
+        self._start = f"{group}/"
+        self._cache = pickle.loads(handle)
+        self._unavailable = client_features.load().unavailable
+
+    def get(self, key: str) -> Entry | None:
+        """The stored result; None if there is none, or the cache does not answer."""
+        try:
+            found = self._cache.get(self._start + key)
+        except self._unavailable:
+            return None
+        if found is None:
+            return None
+        data, buffers, is_plain = (found, (), True) if type(found) is bytes else found
+        stored_at, size = _HEAD.unpack_from(data)
+        end = _HEAD.size + size
+        return Entry(data[end:], buffers, is_plain, stored_at, data[_HEAD.size : end])
+
+    def put(self, key: str, entry: Entry) -> None:
+        """Store a result. Raises the errors of the cache."""
+        buffers = [pickle.PickleBuffer(buffer) for buffer in entry.buffers]
+        is_usual = entry.is_plain and not buffers
+        data = _HEAD.pack(entry.stored_at, len(entry.fingerprint)) + entry.fingerprint + entry.data
+        self._cache.put(self._start + key, data if is_usual else (data, buffers, entry.is_plain))
+
+    def revoke_answers(self) -> None:
+        """Make all clients forget the results that they have read. Raises the errors of the cache."""
+        self._cache.delete(TOKEN)
+
+    def locked(self, key: str) -> contextlib.AbstractContextManager[None]:  # noqa: ARG002
+        """No other cluster has these results, so `turn` is enough."""
+        return contextlib.nullcontext()
+
+    def locked_async(self, key: str) -> contextlib.AbstractAsyncContextManager[None]:  # noqa: ARG002
+        """See `locked`."""
+        return contextlib.nullcontext()
+
+
+@contextlib.contextmanager
+def turn(key: str) -> Iterator[None]:
+    """Wait until no other task of the cluster computes this result. Others use the slot meanwhile.
+
+    It does not wait on a worker whose tasks have no client.
+    """
+    with contextlib.ExitStack() as stack:
+        try:
+            client = client_features.load()
+        except ImportError:
+            pass
+        else:
+            with contextlib.suppress(client.unavailable):
+                stack.enter_context(client.lock(f"{NAME}/{key}"))
+        yield
+
+
+@contextlib.asynccontextmanager
+async def turn_async(key: str) -> AsyncIterator[None]:
+    """Like `turn`, without blocking the event loop."""
+    async with contextlib.AsyncExitStack() as stack:
+        with contextlib.suppress(ImportError):
+            client = client_features.load()
+            with contextlib.suppress(client.unavailable):
+                lock: Any = client.lock(f"{NAME}/{key}")
+                await stack.enter_async_context(lock)
+        yield

@@ -1,0 +1,174 @@
+"""The files and variables on which a stored result depends. It is a hit only while they are the same.
+
+They are known only after the call, so they are stored with the result, and are no part of its key.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import glob
+import hashlib
+import itertools
+import json
+import os
+import re
+import stat
+import sys
+import time
+from collections.abc import Iterator
+from typing import Final
+
+from isthmus_bridge.base.limits import (
+    INPUT_DIGESTS_KEPT_MAX,
+    INPUT_FILE_BYTES_MAX,
+    INPUT_FOLDER_ENTRIES_MAX,
+    INPUT_SETTLED_NANOSECONDS,
+)
+from isthmus_bridge.runtime.imports import Stamp, stamp
+from isthmus_bridge.tasks.cached import shipped
+from isthmus_bridge.tasks.cached.entries import Entry
+
+__all__ = [
+    "DATABASE",
+    "FILE",
+    "NAMES",
+    "SETTINGS",
+    "TREE",
+    "VARIABLE",
+    "Input",
+    "attached",
+    "checked",
+    "is_open",
+    "open_databases",
+    "state",
+    "tree",
+]
+
+#: The content of a file, the names in a folder, all files of a folder or pattern, and a variable.
+FILE, NAMES, TREE, VARIABLE = "file", "names", "tree", "variable"
+#: A file that is not read here: closing it would release the locks that this process holds on it.
+DATABASE: Final = "database"
+#: The names of the settings files that the client has shipped. This input has no name of its own.
+SETTINGS: Final = "settings"
+
+Input = tuple[str, str, "str | None"]
+"""Its kind, its name and its state."""
+
+#: No pickle begins like this, so a release that does not check the inputs has a miss.
+_MARK: Final = b"\0inputs 1 "
+_SQLITE: Final = b"SQLite format 3\0"
+#: Source counts through the fingerprint. The rest is written by Python, cached tasks and pipelines.
+_NO_DATA: Final = re.compile(r"(\.py|/__pycache__|[0-9a-f]{16}\.(result|lock|draft|cleared))$")
+
+
+def attached(entry: Entry, inputs: list[Input]) -> Entry:
+    """The entry as it is stored."""
+    return entry._replace(data=_MARK + json.dumps(inputs).encode() + b"\n" + entry.data) if inputs else entry
+
+
+def checked(entry: Entry) -> Entry | None:
+    """The same object if it has no inputs, None if one has changed, and otherwise the entry without them."""
+    if entry.data[: len(_MARK)] != _MARK:
+        return entry
+    line, _, data = entry.data.partition(b"\n")
+    is_current = all(state(kind, name) == then for kind, name, then in json.loads(line[len(_MARK) :]))
+    return entry._replace(data=data) if is_current else None
+
+
+def state(kind: str, name: str) -> str | None:
+    """None if it is missing, or cannot be read."""
+    try:
+        if kind == VARIABLE:
+            return _digest(os.environ[name]) if name in os.environ else None
+        if kind == SETTINGS:
+            return _digest(shipped.settings_files())
+        name = shipped.located(name)
+        if kind == DATABASE:
+            # The latest commits are in a log beside it, which each reader of SQLite creates empty.
+            parts = (_stamp(name + ending) for ending in ("", "-wal", ".wal"))
+            return _digest([part[:3] for part in parts if part and part[1]])
+        if kind == NAMES:
+            return _digest(sorted(one for one in os.listdir(name) if one != "__pycache__"))
+        return _digest(tree(name)) if kind == TREE else _file_state(name)
+    except BlockingIOError:
+        # What cannot be seen may have changed.
+        return os.urandom(16).hex()
+    except OSError:
+        return None
+
+
+def is_open(path: str) -> bool:
+    """Whether this process has a descriptor of the file."""
+    now = stamp(path)
+    return now is not None and any(
+        stamp(f"/proc/self/fd/{one}") == now for one in os.listdir("/proc/self/fd")
+    )
+
+
+def open_databases() -> Iterator[str]:
+    """The SQLite files that this process has open. A connection often outlasts the task that has made it."""
+    for number in os.listdir("/proc/self/fd") if "_sqlite3" in sys.modules else ():
+        # Descriptors come and go, and not all can be read.
+        with contextlib.suppress(OSError):
+            path = os.readlink(f"/proc/self/fd/{number}")
+            if os.path.isfile(path) and os.pread(int(number), len(_SQLITE), 0) == _SQLITE:
+                yield path
+
+
+def _stamp(path: str) -> Stamp | None:
+    """A shipped file has a hash of its content in place of what differs from run to run."""
+    content = shipped.as_sent(path)
+    return stamp(path) if content is None else _stamp_of_content(content)
+
+
+@functools.cache
+def _stamp_of_content(content: bytes) -> Stamp:
+    return 0, len(content), int.from_bytes(hashlib.sha256(content).digest(), "big"), 0
+
+
+def tree(name: str) -> list[tuple[str, tuple[int, ...]]] | None:
+    """The size and the times of each file of a folder or a pattern. None if there are too many."""
+    found = _below(name) if os.path.isdir(name) else glob.iglob(name)
+    paths = list(itertools.islice(found, INPUT_FOLDER_ENTRIES_MAX + 1))
+    if len(paths) > INPUT_FOLDER_ENTRIES_MAX:
+        return None
+    files = (path for path in paths if not _NO_DATA.search(path) and os.path.isfile(path))
+    return sorted((shipped.portable(path), now[1:]) for path in files if (now := _stamp(path)))
+
+
+def _below(folder: str) -> Iterator[str]:
+    due = [folder]
+    for place in due:
+        # These are the records of a pipeline, to which each run adds.
+        if os.path.basename(place) == "runs" and os.path.isdir(f"{place}/../results"):
+            continue
+        with os.scandir(place) as entries:
+            for entry in entries:
+                if not entry.name.startswith(".") and entry.name != "__pycache__":
+                    yield entry.path
+                    if entry.is_dir() and os.access(entry, os.R_OK):
+                        due.append(entry.path)
+
+
+def _file_state(path: str) -> str:
+    found = os.stat(path)
+    if not stat.S_ISREG(found.st_mode):
+        return "no file"
+    now = found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns
+    if found.st_size > INPUT_FILE_BYTES_MAX:
+        return _digest(now[1:])
+    is_settled = time.time_ns() - found.st_ctime_ns > INPUT_SETTLED_NANOSECONDS
+    return (_content if is_settled else _content.__wrapped__)(path, now)
+
+
+@functools.lru_cache(INPUT_DIGESTS_KEPT_MAX)
+def _content(path: str, _then: Stamp) -> str:
+    if is_open(path):
+        raise BlockingIOError(path)
+    with open(path, "rb") as file:
+        return hashlib.sha256(file.read()).hexdigest()
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(ascii(value).encode()).hexdigest()

@@ -1,0 +1,70 @@
+"""Runs the initializer of a session once in each executor, before the session's first task there."""
+
+from __future__ import annotations
+
+import math
+import time
+from typing import TYPE_CHECKING
+
+from isthmus_bridge.runtime.shipping.sessions import FORMAT, tenants
+from isthmus_bridge.tasks.calls import Functions, Payload, load_arguments
+from isthmus_bridge.tasks.errors import Failure, describe
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+__all__ = ["Setups", "is_shipment"]
+
+_MARK = FORMAT.encode()
+_MARK_END = 48
+"""In both codecs, a short first argument lies within this many bytes."""
+RETRY_SECONDS = 10.0
+"""After so long, an initializer that the machine has failed is worth a new process, as a failed build is."""
+
+
+def is_shipment(arguments: Payload) -> bool:
+    """Whether a setup brings the code and `env` of a client. This does not load it."""
+    return _MARK in bytes(memoryview(arguments[1])[:_MARK_END])
+
+
+class Setups:
+    """The initializers of all sessions. If one fails, only the tasks of its session fail in this process."""
+
+    def __init__(self, functions: Functions) -> None:
+        self._functions = functions
+        self.broken: dict[int, Failure] = {}
+        self._retry_at: dict[int, float] = {}
+
+    def run(self, session: int, function: int, arguments: Payload) -> None:
+        """Run the initializer. A failure is stored, not raised."""
+        # The process must not get a part of a session's code.
+        if is_shipment(arguments) and session in self.broken:
+            return
+        tenants.setting_up = session
+        try:
+            call: Callable[..., object] | None
+            loaded = self._functions.load(session, function) if function else None
+            call, args, kwargs = load_arguments(session, arguments, (), with_callable=function == 0)
+            self._functions.share()
+            call = call or loaded
+            assert call is not None, "arguments without a callable name a function"
+            call(*args, **kwargs)
+        except BaseException as error:
+            self._functions.drop_found()
+            self._fail(session, error)
+
+    def _fail(self, session: int, error: BaseException) -> None:
+        self.broken.setdefault(session, describe(error))
+        if any(
+            isinstance(one, (OSError, MemoryError)) for one in (error, error.__cause__, error.__context__)
+        ):
+            self._retry_at.setdefault(session, time.monotonic() + RETRY_SECONDS)
+
+    def may_work_now(self, session: int) -> bool:
+        """Whether the failure was one that may have passed by now, such as a full disk."""
+        return time.monotonic() >= self._retry_at.get(session, math.inf)
+
+    def forget_session(self, session: int) -> None:
+        """Drop the state of a session."""
+        self.broken.pop(session, None)
+        self._retry_at.pop(session, None)

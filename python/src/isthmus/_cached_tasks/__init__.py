@@ -1,1 +1,0 @@
-"""The client's part of the option `cache`. The executor's part is `isthmus_bridge.cached`."""

@@ -1,0 +1,158 @@
+"""Methods of `View` for actors. Their modules are imported on first use."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, cast
+
+from ..._base.threaded import request
+from ..._tasks.owner import AnyView, client_and_options
+
+if TYPE_CHECKING:
+    from ..._actors.creation import Recipe, Settings
+    from ..._actors.handle import Actor
+    from ..._actors.listing import ActorStatus
+    from ..._actors.pool import ActorPool
+    from ..._actors.serving import Serving
+
+
+class _NotGiven:
+    """The default of a keyword that may be meant for a constructor, with any value."""
+
+    def __repr__(self) -> str:
+        return "<not given>"
+
+
+_NOT_GIVEN: Final = _NotGiven()
+
+
+def actor(
+    self: AnyView,
+    cls: Callable[..., Any],
+    /,
+    *args: Any,
+    name: str | None = None,
+    restarts: float = 0,
+    concurrency: int | None = None,
+    detached: bool = False,
+    repeat_calls: bool = False,
+    get_if_exists: bool = False,
+    ordered: Any = _NOT_GIVEN,
+    **kwargs: Any,
+) -> Actor:
+    """Create the actor `cls(*args, **kwargs)` in its own executor, and return its handle without waiting.
+
+    If the constructor raises an exception, it is not retried, and all calls raise that exception. On a view,
+    the options `resources`, `affinity`, `anti_affinity` and `spread` choose where the actor runs.
+
+    If the constructor has a parameter with the name of a setting below, pass that argument by position or
+    with `functools.partial`. Otherwise, using the setting raises `TypeError`.
+
+    Args:
+        cls: a class, a function that returns the object, or `swift(name)`.
+        args: the arguments of the constructor, as for `submit`.
+        name: a name of up to 255 bytes for `get_actor`. Raises `ActorExists` if a live actor has this name.
+        restarts: how often the actor is created again after its process or worker died; `math.inf` for no
+            limit.
+        concurrency: how many calls run at once. Default: 1, or 1,000 if the class has public `async` methods.
+            Without such methods, each concurrent call runs in a thread.
+        detached: whether the actor outlives this client, in a batch named `actors-SESSION`. Futures then
+            cannot be arguments of the constructor. By default, the actor ends with the client, after the
+            client's tasks.
+        repeat_calls: whether to repeat a call that may have run when the process died. This is the default of
+            the option `idempotent` for calls from any client.
+        get_if_exists: if an actor has this name, return it, whatever its arguments and settings. A warning
+            tells you if it has another class.
+        ordered: with False, a call that waits for futures among its arguments does not hold up later calls.
+            If the constructor may take this keyword, it gets the value: if it has such a parameter or
+            `**kwargs`, or is written in Swift. Say `ordered=isthmus.UNORDERED` in that case.
+        kwargs: the keyword arguments of the constructor.
+    """
+    from ..._actors.creation import Settings
+    from ..._actors.handle import Actor
+    from ..._actors.serving import UNORDERED
+
+    settings = Settings(name, restarts, concurrency, detached, repeat_calls, get_if_exists)
+    recipe = recipe_of(self, cls, settings)
+    recipe.check_keywords(settings.given(), args)
+    if ordered is not _NOT_GIVEN:
+        # Constructors got this keyword before it was a setting.
+        if ordered is not UNORDERED and recipe.takes_keyword("ordered"):
+            kwargs["ordered"] = ordered
+        else:
+            recipe = recipe_of(self, cls, replace(settings, ordered=ordered is not UNORDERED and ordered))
+    return Actor(recipe.make(args, kwargs))
+
+
+def actor_pool(
+    self: AnyView,
+    cls: Callable[..., Any],
+    /,
+    *args: Any,
+    size: int,
+    restarts: float = 0,
+    concurrency: int | None = None,
+    repeat_calls: bool = False,
+    serving: Serving | Any = _NOT_GIVEN,
+    **kwargs: Any,
+) -> ActorPool:
+    """Create `size` identical actors that share the calls; see `actor`. `resources` apply to each actor.
+
+    `serving=isthmus.Serving(...)` batches the calls and bounds their queue. Any other value of this keyword
+    is for the constructor. With it, the default `concurrency` is 1 for `async` methods too. The pool keeps
+    the constructor's arguments, for `ActorPool.resize`.
+    """
+    from ..._actors.changes import Plan
+    from ..._actors.creation import Settings
+    from ..._actors.limits import POOL_SIZE_MAX
+    from ..._actors.pool import ActorPool
+    from ..._actors.serving import Serving
+    from ..._services.handle import check_integer
+
+    check_integer("size", size, 1, POOL_SIZE_MAX)
+    settings = Settings(restarts=restarts, concurrency=concurrency, repeat_calls=repeat_calls)
+    recipe = recipe_of(self, cls, settings)
+    recipe.check_keywords(["size", *settings.given()], args)
+    if isinstance(serving, Serving) and concurrency is None and recipe.concurrency > 1:
+        # An actor with room for a thousand calls would leave none waiting, to be batched or refused.
+        settings = Settings(restarts=restarts, concurrency=1, repeat_calls=repeat_calls)
+        recipe = recipe_of(self, cls, settings)
+    if serving is not _NOT_GIVEN and not isinstance(serving, Serving):
+        kwargs["serving"] = serving
+    plan = Plan(partial(recipe_of, self, settings=settings), recipe, args, kwargs)
+    own = serving if isinstance(serving, Serving) else None
+    plan.check(own)
+    return ActorPool([recipe.make(args, kwargs) for _ in range(size)], recipe.concurrency, plan, own)
+
+
+def get_actor(self: AnyView, name: str) -> Actor:
+    """Find an actor by name or id, whichever client created it. Raises `UnknownActor`."""
+    from ..._actors.creation import call_options
+    from ..._actors.listing import named
+
+    client, options = client_and_options(self)
+    return named(client, name, call_options(options))
+
+
+def actors(self: AnyView) -> list[ActorStatus]:
+    """The actors of the cluster that have not ended, ordered by name."""
+    from ..._actors.listing import listed
+
+    return listed(self)
+
+
+async def actor_async(self: Any, cls: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Actor:
+    """Like `actor`, without blocking the event loop while the scheduler looks at the name."""
+    if kwargs.get("name") is None:
+        # This does not wait. In a thread, a cancellation could leave an actor that nobody knows.
+        return cast("Actor", self.actor(cls, *args, **kwargs))
+    return await request(self.actor, cls, *args, **kwargs)
+
+
+def recipe_of(view: AnyView, cls: Callable[..., Any], settings: Settings) -> Recipe:
+    """The request for actors with the options of a client or a view."""
+    from ..._actors.creation import Recipe
+
+    return Recipe(*client_and_options(view), cls, settings)

@@ -1,0 +1,1 @@
+"""The subcommands of `isthmus` that are written in Python."""

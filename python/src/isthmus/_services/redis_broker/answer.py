@@ -1,0 +1,103 @@
+"""The future of a request to Redis. A task that waits for it lends its slot."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import math
+import time
+from collections.abc import Generator
+from concurrent import futures
+from typing import Any, Final, TypeVar
+
+from ..._base import limits as client_limits
+from ..._base.durations import Duration, in_seconds
+from ..._session.threads.blocking import BlockedTask
+from ..confirmation import Confirmation
+from . import limits
+
+T = TypeVar("T")
+
+_logger: Final = logging.getLogger("isthmus")
+
+
+class _Failure:
+    """Logs a failure whose future is dropped unread."""
+
+    _quiet_until = 0.0
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+        self.is_seen = False
+
+    def __del__(self) -> None:
+        if not self.is_seen and time.monotonic() >= _Failure._quiet_until:
+            _Failure._quiet_until = time.monotonic() + limits.REDIS_WARNING_SECONDS
+            _logger.warning("a request to Redis has failed, and nobody has read its future: %s", self.text)
+
+
+class Answer(Confirmation[T]):
+    """The future of a request to Redis. `blocked` is None outside an executor."""
+
+    _failure: _Failure | None = None
+
+    def __init__(self, blocked: BlockedTask | None) -> None:
+        super().__init__()
+        self._blocked = blocked
+
+    def fail(self, error: Exception) -> None:
+        """Like `set_exception`, for a future that the program may never look at."""
+        self._failure = _Failure(str(error))
+        self.set_exception(error)
+
+    @property
+    def is_unseen(self) -> bool:
+        """Whether it has failed, and the program has not asked."""
+        return self._failure is not None and not self._failure.is_seen
+
+    def result(self, timeout: Duration | None = None) -> T:
+        """See `concurrent.futures.Future`."""
+        self.exception(timeout)
+        return super().result()
+
+    def exception(self, timeout: Duration | None = None) -> BaseException | None:
+        """See `concurrent.futures.Future`."""
+        error = super().exception(self._lend(in_seconds(timeout)))
+        if self._failure is not None:
+            self._failure.is_seen = True
+        return error
+
+    def wait(self, timeout: float | None) -> None:
+        """Wait without looking at the result."""
+        futures.wait([self], self._lend(timeout))
+
+    def _lend(self, timeout: float | None) -> float | None:
+        """In a task, wait here. Returns what is left of the timeout."""
+        blocked, moment = self._blocked, client_limits.CONFIRM_SECONDS
+        if blocked is None or self.done() or (timeout is not None and timeout <= moment):
+            return timeout
+        end = math.inf if timeout is None else time.monotonic() + timeout
+        if not futures.wait([self], moment).done:
+            blocked.enter()
+            try:
+                futures.wait([self], None if timeout is None else max(0, end - time.monotonic()))
+            finally:
+                blocked.leave()
+        return 0
+
+    def __await__(self) -> Generator[Any, None, T]:
+        return self._awaited().__await__()
+
+    async def _awaited(self) -> T:
+        if self.done():
+            return self.result()
+        wrapped, blocked = asyncio.wrap_future(self), self._blocked
+        if blocked is None:
+            return await wrapped
+        with contextlib.ExitStack() as stack:
+            stack.callback(wrapped.cancel)
+            if not (await asyncio.wait([wrapped], timeout=client_limits.CONFIRM_SECONDS))[0]:
+                blocked.enter()
+                stack.callback(blocked.leave)
+            return await wrapped

@@ -1,0 +1,122 @@
+"""A topic in a Redis stream."""
+
+from __future__ import annotations
+
+import itertools
+import logging
+from collections.abc import Iterable
+from datetime import timedelta
+from typing import Any, Final, TypeVar
+
+from isthmus_bridge.base.released_names import keep_released_names
+
+from ..._tasks.owner import Owner
+from ..confirmation import Confirmation
+from ..topics import Subscription, Topic
+from . import limits
+from .port import Port
+from .reading import NOTHING, Reader
+from .requests import Call, Hold, Row, Subscribe, Take
+from .values import decode
+
+T = TypeVar("T")
+
+_logger: Final = logging.getLogger("isthmus")
+_numbers: Final = itertools.count(1)
+
+
+class _Values(Reader):
+    def __init__(self, port: Port, timeout: float | timedelta | None) -> None:
+        super().__init__(port, timeout)
+        self.subscription = next(_numbers)
+        self.missed = 0
+
+    def count(self) -> int:
+        return limits.REDIS_CALL_MESSAGES
+
+    def arrived(self, take: Take) -> None:
+        self.missed += take.missed
+
+    def convert(self, row: Row, hold: Hold) -> Any:
+        value, cause = decode(row.field, row.data, self.port.codec)
+        if cause is None:
+            return value
+        _logger.warning("a message of the topic %r cannot be decoded: %s", self.port.name, cause)
+        self.missed += 1
+        return NOTHING
+
+    def close(self) -> None:
+        if not self.is_closed:
+            super().close()
+            self.lane.submit(Call("unsubscribe", (self.subscription,), False, None))
+
+
+class RedisSubscription(Subscription[T]):
+    """See `Topic.subscribe`."""
+
+    def __init__(self, reader: _Values) -> None:
+        self._reader = reader
+        self.missed = 0
+
+    def __next__(self) -> T:
+        return self._counted(self._reader.next(), StopIteration)
+
+    async def __anext__(self) -> T:
+        return self._counted(await self._reader.next_async(), StopAsyncIteration)
+
+    def _counted(self, value: T, end: type[Exception]) -> T:
+        self.missed = self._reader.missed
+        if value is NOTHING:
+            raise end
+        return value
+
+    def close(self) -> None:
+        """See `Subscription`."""
+        self._reader.close()
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+
+class RedisTopic(Topic[T]):
+    """A `Topic` in Redis."""
+
+    _has_window = False
+
+    def __init__(self, client: Owner | None, url: str, name: str, codec: Any = None) -> None:
+        super().__init__(client, name)
+        self._port = Port(client, url, "topic", name, codec)
+
+    def open(self) -> RedisTopic[T]:
+        """Internal. Raise the reason if Redis cannot be used."""
+        self._port.lane().call("open")
+        return self
+
+    def publish(self, value: T) -> Confirmation[int]:
+        """See `Topic`. Plain subscribers are not counted."""
+        return self._port.send(value)
+
+    def publish_many(self, values: Iterable[T]) -> Confirmation[int]:
+        """See `Topic`."""
+        return self._port.send_many(values)
+
+    def subscribe(self, when_slow: str = "drop", timeout: float | timedelta | None = None) -> Subscription[T]:
+        """See `Topic`."""
+        if when_slow not in ("drop", "wait"):
+            raise ValueError(f'when_slow is "drop" or "wait", not {when_slow!r}')
+        # If this is interrupted, the reader is dropped, and ends the subscription.
+        reader = _Values(self._port, timeout)
+        lane = reader.lane
+        request = Subscribe(reader.subscription, when_slow, lane.owner(), lane.answer())
+        lane.submit(request)
+        lane.wait(request.future)
+        return RedisSubscription(reader)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return RedisTopic, self._port.pickled()
+
+    def __repr__(self) -> str:
+        return f"<RedisTopic {self.name!r} at {self._port.address}>"
+
+
+keep_released_names(__name__)

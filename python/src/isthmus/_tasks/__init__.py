@@ -1,0 +1,1 @@
+"""Turns calls into tasks, alone or as a map, brings their code along, and waits for them."""

@@ -1,0 +1,130 @@
+"""Waiting for several futures, with handling of interrupts in notebooks and prompts."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import copy
+import time
+from collections.abc import Callable, Iterable, Iterator, KeysView, ValuesView
+from typing import Any
+
+from isthmus_bridge.base.released_names import keep_released_names
+
+from .._base import limits
+from .._base.durations import Duration, in_seconds
+from .._base.interrupts import is_interactive
+from .._base.threaded import stop_of_thread
+from .._engines.dask.persisted import futures_of
+from .._session.future_internals import cancel_interrupted
+from ..future import read_answer
+
+#: Polars installs a handler for Ctrl-C after which the system resumes a wait, unless that has a timeout.
+_FOR_EVER_SECONDS = 1e9
+
+
+def wait(
+    fs: Iterable[Any], timeout: Duration | None = None, return_when: str = concurrent.futures.ALL_COMPLETED
+) -> Any:
+    """Wait for futures; see `concurrent.futures.wait`. A persisted Dask collection stands for its parts.
+
+    If interrupted in a notebook or at a prompt, it cancels the unfinished futures; see `Future.result`.
+    """
+    futures, timeout = set(futures_of(fs)), _FOR_EVER_SECONDS if timeout is None else in_seconds(timeout)
+    stop, moment = stop_of_thread.get(), limits.FOLLOW_SECONDS
+    # For a coroutine, as in `gang_async`, look from time to time whether it was cancelled.
+    while stop is not None and timeout > moment:
+        stop.raise_if_cancelled()
+        began = time.monotonic()
+        waited = concurrent.futures.wait(futures, moment, return_when)
+        passed = time.monotonic() - began
+        if passed < moment or not waited.not_done:
+            return waited
+        timeout -= passed
+    try:
+        if (
+            len(futures) <= limits.WAIT_READS_FUTURES_MAX
+            and return_when != concurrent.futures.FIRST_COMPLETED
+        ):
+            timeout -= _read_answers(futures, min(timeout, limits.WAIT_READS_SECONDS))
+        return concurrent.futures.wait(futures, timeout, return_when)
+    except KeyboardInterrupt:
+        cancel_interrupted(futures)
+        raise
+
+
+def _read_answers(futures: Iterable[Any], seconds: float) -> float:
+    """Spare direct calls the way through the background thread. Returns how long that took."""
+    began, passed = time.monotonic(), 0.0
+    for future in futures:
+        if passed >= seconds:
+            break
+        read_answer(future, seconds - passed)
+        passed = time.monotonic() - began
+    return passed
+
+
+def as_completed(fs: Iterable[Any], timeout: Duration | None = None) -> Iterator[Any]:
+    """Yield futures as they complete; see `concurrent.futures.as_completed`. They may have different clients.
+
+    If interrupted in a notebook or at a prompt, it cancels the unfinished futures; see `Future.result`.
+    """
+    timeout = _FOR_EVER_SECONDS if timeout is None else in_seconds(timeout)
+    if not is_interactive():
+        yield from concurrent.futures.as_completed(fs, timeout)
+        return
+    pending = set(fs)
+    results = concurrent.futures.as_completed(pending.copy(), timeout)
+    while True:
+        try:
+            future = next(results)
+        except StopIteration:
+            return
+        except KeyboardInterrupt:
+            cancel_interrupted(pending)
+            raise
+        pending.discard(future)
+        yield future
+        del future
+
+
+def gather(futures: Any, timeout: Duration | None) -> Any:
+    """See `Client.gather`."""
+    timeout = in_seconds(timeout)
+    deadline = None if timeout is None else time.monotonic() + timeout
+    nested = list(futures) if isinstance(futures, Iterator | KeysView | ValuesView) else futures
+    found: list[concurrent.futures.Future[Any]] = []
+    replaced(nested, found.append)
+    done, unfinished = wait(found, timeout, concurrent.futures.FIRST_EXCEPTION)
+
+    def value(future: concurrent.futures.Future[Any]) -> Any:
+        # A large value is only fetched now.
+        return future.result(None if deadline is None else max(0, deadline - time.monotonic()))
+
+    if unfinished:
+        for future in found:
+            if future in done and (future.cancelled() or future.exception() is not None):
+                value(future)
+        raise concurrent.futures.TimeoutError(
+            f"{len(unfinished)} of {len(done) + len(unfinished)} tasks have not ended after {timeout} s"
+        )
+    return replaced(nested, value)
+
+
+def replaced(nested: Any, replace: Callable[[concurrent.futures.Future[Any]], Any]) -> Any:
+    """A copy of nested containers in which each future is replaced."""
+    if isinstance(nested, concurrent.futures.Future):
+        return replace(nested)
+    if isinstance(nested, dict):
+        # A copy keeps the class, and the factory of a `defaultdict`.
+        mapping = copy.copy(nested)
+        for key, item in nested.items():
+            mapping[key] = replaced(item, replace)
+        return mapping
+    if type(nested) in {list, tuple, set, frozenset}:
+        return type(nested)(replaced(item, replace) for item in nested)
+    if isinstance(nested, tuple) and hasattr(nested, "_fields"):
+        return type(nested)(*(replaced(item, replace) for item in nested))
+    return nested
+
+
+keep_released_names(__name__)

@@ -1,0 +1,61 @@
+"""Functions with which code can inspect the task that it runs in."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from isthmus_bridge.base.released_names import keep_released_names
+from isthmus_bridge.runtime import engine_calls
+
+from .._session.threads.subtasks import current_attempt
+from ..errors import ClusterError
+
+
+def require_native(what: str) -> None:
+    """Call this first in a service that tasks can only use on the cluster's own workers.
+
+    On an engine that Isthmus has chosen, the call ends and runs elsewhere. If it cannot be moved, this raises
+    a `ClusterError`, whose message begins with `what`. Everywhere else it does nothing.
+    """
+    try:
+        engine_calls.require_native(what)
+    except engine_calls.LimitError as error:
+        raise ClusterError(str(error)) from None
+
+
+def get_devices() -> list[str]:
+    """The gpus of the running task, as named in `CUDA_VISIBLE_DEVICES`.
+
+    The list is empty outside a task and if the task requested no gpu. If the task requested a share of a gpu,
+    the list contains that gpu.
+    """
+    from isthmus_bridge.executors import devices
+
+    return list(devices.current())
+
+
+class RunningTask(NamedTuple):
+    """Describes the running task."""
+
+    task_id: str
+    """The task's id, as used by `isthmus explain`."""
+    attempt: int
+    """The number of this attempt, from 1. Earlier ones failed, were lost, or could not be started."""
+
+
+def get_task() -> RunningTask | None:
+    """The running task; None if this code does not run in a task of a cluster.
+
+    This is useful for file names that two attempts must not share, or for the program's own logs.
+    """
+    try:
+        running = current_attempt() or engine_calls.attempt()
+    except engine_calls.LimitError as error:
+        raise ClusterError(str(error)) from None
+    if running is None:
+        return None
+    session, sequence, attempt = running
+    return RunningTask(f"{session:016x}-{sequence}", attempt)
+
+
+keep_released_names(__name__)

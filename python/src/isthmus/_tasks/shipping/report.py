@@ -1,0 +1,25 @@
+"""What a restart of all executors reports."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from isthmus_bridge.base.released_names import keep_released_names
+
+
+class RestartReport(NamedTuple):
+    """The result of `Client.restart_all_executors`."""
+
+    #: The number of workers that confirmed the restart.
+    workers: int
+    #: The number of executor processes that those workers replace.
+    executors: int
+    #: The number of actors on those workers. Actors keep their processes and their code.
+    actors: int
+    #: The workers that have not answered in time. They replace their executors when they are back.
+    silent: list[str]
+    #: The workers that cannot restart executors, because they stand for an engine or run an older release.
+    skipped: list[str]
+
+
+keep_released_names(__name__)

@@ -1,0 +1,395 @@
+"""Converts calls to records: the client's part of `submit`."""
+
+from __future__ import annotations
+
+import copy
+import pickle
+import sys
+from collections.abc import Callable
+from concurrent.futures import CancelledError
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from isthmus_bridge.base.client_features import hooks
+from isthmus_bridge.base.released_names import keep_released_names
+from isthmus_bridge.pickles.large_bytes import OUT_OF_BAND_BYTES_MIN, with_out_of_band
+
+from .._base import import_guard as _import_guard
+from .._base import limits
+from .._base.interrupts import raise_if_from_handler
+from .._protocol import client_records, transfer_records, wire
+from .._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
+from .._session.future_internals import set_limits
+from .._session.link.option_sets import OptionSet, option_set
+from .._session.task_table import set_label
+from .._session.threads.engine import Engine
+from .._session.threads.subtasks import running_attempt
+from .._transport import memory, segments
+from .._values.pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part
+from .._values.pickling.handles import HandleError
+from .._values.pickling.packing import PROTOCOL, pack, pack_futures, registered, too_large, with_context
+from ..errors import LimitExceeded
+from ..future import Future, failed, sized
+from ..options import SwiftFunction, TaskOptions
+from .definitions import Definitions, named
+from .swift_calls import submit_swift
+from .task import TaskFunction
+from .ties.values import submit_tied
+
+if TYPE_CHECKING:
+    from .._session.direct.calls import ActorCalls
+
+T = TypeVar("T")
+
+_dumps = pickle.dumps
+#: Arguments of these types contain nothing that `pack` has to look for.
+_PLAIN: Final = frozenset({type(None), bool, int, float, complex, str})
+#: Contains "ps1" in interactive sessions; see `_interrupts.is_interactive`.
+_system: Final = vars(sys)
+#: The size of a submit record without its inline arguments.
+_HEAD: Final = wire.RECORD_HEADER_BYTES + BODY_BYTES
+#: Makes the `CachedCalls` of a submitter. A higher layer adds it, because they use services.
+makes_cached_calls: Final[list[Callable[[Submitter], Any]]] = []
+
+
+class StaleNumber(Exception):
+    """The number of a function was released before a call could use it."""
+
+
+class Submitter:
+    """Converts calls to tasks of one session. Whatever has it reaches the rest through `engine`."""
+
+    __slots__ = (
+        "_actors", "_by_name", "_cached", "_known", "_ledger", "_merged", "_number", "_outbox",
+        "_outbox_lock", "_registered", "_running", "_snapshot", "_table", "definitions", "engine",
+        "initializer",
+    )  # fmt: skip
+
+    def __init__(self, engine: Engine) -> None:
+        self.engine = engine
+        self._ledger = engine.ledger
+        self._outbox = engine.outbox
+        self._outbox_lock = engine.ledger.outbox_lock
+        self._table = engine.table
+        self._snapshot = segments.snapshot if engine.is_local else memory.snapshot
+        self._by_name = engine.outbox.by_name
+        self._running = running_attempt()
+        self._merged: dict[tuple[TaskFunction[..., Any], OptionSet], tuple[OptionSet, Any, Any]] = {}
+        self.definitions = Definitions(engine, self.refusal)
+        #: The first lookup of `FunctionCache.find`, without the cost of a Python call.
+        self._known = self.definitions.values.known.get
+        self._number = self.definitions.number
+        #: The modules whose functions are sent by value, as of the time when the functions were defined.
+        self._registered = frozenset(registered)
+        self._cached: Any = None
+        self._actors: ActorCalls | None = None
+        #: The Python initializer of the session, with its arguments.
+        self.initializer: tuple[Any, ...] = ()
+
+    def cached(self) -> Any:
+        """The object that submits calls with the option `cache`; see `_client.cached_tasks.calls`."""
+        if self._cached is None:
+            self._cached = makes_cached_calls[0](self)
+        return self._cached
+
+    def actor_calls(self) -> ActorCalls:
+        """The object that submits small calls of actors."""
+        from .._session.direct.calls import ActorCalls
+
+        made = ActorCalls(self.engine, self._check)
+        with self._outbox_lock:
+            if self._actors is None:
+                self._actors, self._ledger.direct = made, made.answers
+        return self._actors
+
+    def submit(  # noqa: PLR0912, PLR0915 - what runs for each task, in one piece
+        self, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
+    ) -> Future[T]:
+        """Convert a call to a task."""
+        if self._registered != registered:
+            self._registered = self.definitions.look_again()
+        try:
+            number = self._by_name.get(function)
+        except TypeError:
+            number, options = 0, named(function, options)
+        if number is None:
+            known = self._known(id(function))
+            if known is not None and (ready := known.options.get(options)) and known.watch.holds(function):
+                number, options = known.number, ready
+            elif isinstance(function, SwiftFunction):
+                return submit_swift(self, function, args, kwargs, options)
+            else:
+                number, options = self._number(function, options)
+        engine = self.engine
+        future: Future[T] | None = None
+        try:
+            try:
+                is_plain = are_futures = number != 0 and not kwargs
+                sent = args
+                for argument in args:
+                    if type(argument) is not Future:
+                        are_futures = False
+                    if type(argument) not in _PLAIN:
+                        if type(argument) is not bytes:
+                            is_plain = False
+                        elif len(argument) >= OUT_OF_BAND_BYTES_MIN:
+                            is_plain, sent = False, with_out_of_band(args)
+                if is_plain:
+                    data, buffers, dependencies = _dumps((args, kwargs), PROTOCOL), None, None
+                elif are_futures:
+                    data, buffers, dependencies = pack_futures(engine, args)
+                else:
+                    value = (sent, kwargs) if number else (function, sent, kwargs)
+                    data, buffers, dependencies = pack(engine, value, self._snapshot)
+            except Exception as error:
+                return self._not_submitted(error, function, args, kwargs, options)
+            count = len(data)
+            links = len(dependencies) if dependencies else 0
+            if (
+                buffers or links > limits.DEPENDENCIES_PER_TASK_MAX or count >= limits.INLINE_BYTES_MAX
+                or self._running is not None or hooks or (dependencies and 0 in dependencies)
+            ):  # fmt: skip
+                payload = wire.Payload(wire.PICKLE, data, buffers or ())
+                return self.add(number, options, wire.KIND_PYTHON, payload, dependencies or [])
+            if options.callee:
+                calls = self._actors or self.actor_calls()
+                return calls.submit(number, options, wire.KIND_PYTHON, wire.PICKLE, data, dependencies)
+            size = count + _HEAD + 8 * links
+            outbox, ledger = self._outbox, self._ledger
+            kept: Any = "detached" if ledger.detached else data
+            if dependencies:
+                find = ledger.kept.inputs.get
+                kept = (kept, find(dependencies[0])) if links == 1 else (kept, *map(find, dependencies))
+            credit = ledger.credit
+            if (
+                ledger.sequence >= credit.granted_tasks
+                or credit.bytes_submitted + size > credit.granted_bytes
+            ) and not credit.allows(size, ledger.sequence):
+                engine.wait_for_credit(size)
+            if "ps1" in _system:
+                ledger.cells.note(ledger.sequence)
+            with self._outbox_lock:
+                if ledger.refusal is not None or number not in outbox.defined:
+                    self._check(number)
+                future = Future(engine, size, ledger.kept.functions[number], kept)
+                while not future.sequence:
+                    sequence = ledger.sequence + 1
+                    try:
+                        chosen = outbox.option_numbers[options.encoded]
+                    except KeyError:
+                        chosen = outbox.define_options(options)
+                    if ledger.labels_tasks:
+                        set_label(future, number, options.given)
+                    record = (
+                        pack_submit(
+                            4, 0, 0, count + BODY_BYTES, sequence, number, chosen, 0, 1, 0, 0, 1, 1, 0, count
+                        ) + data
+                        if not dependencies
+                        else linked_submit(sequence, number, chosen, dependencies, data),
+                    )  # fmt: skip
+                    # Otherwise a signal handler has submitted a task in the meantime. No calls here; see
+                    # `interrupts`.
+                    if ledger.sequence < sequence:
+                        is_first = not outbox.tasks
+                        future.sequence = ledger.sequence = sequence
+                        self._table[sequence] = future
+                        outbox.records += record
+                        outbox.size += size
+                        outbox.tasks += 1
+                        outbox.task_bytes += size
+                        credit.bytes_submitted += size
+            if is_first or not 0 < outbox.size < limits.FRAME_BYTES:
+                engine.send_gathered(is_first)
+        except (StaleNumber, LimitExceeded) as error:
+            return self._not_submitted(error, function, args, kwargs, options)
+        except BaseException as error:
+            engine.cancelling.submit_interrupted(future, error)
+            raise
+        return future
+
+    def _not_submitted(
+        self,
+        error: Exception,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        options: OptionSet,
+    ) -> Future[Any]:
+        """Handle a call that could not be submitted at the first try."""
+        raise_if_from_handler(error)
+        # After a stale number, another thread has found that the function changed, so the call contains it.
+        if isinstance(error, (StaleNumber, HandleError)):
+            return submit_tied(self, (function, args, kwargs), options)
+        if isinstance(error, LimitExceeded):
+            most = too_large_part(self.engine, function, args, kwargs) if error.size else ""
+            raise LimitExceeded(f"{error}{most}", error.size) from None
+        if is_out_of_stack(error):
+            raise RecursionError("maximum recursion depth exceeded while a call was submitted") from error
+        return self.failed(not_serializable(self.engine, error, function, args, kwargs))
+
+    def _check(self, number: int, late: bool = False) -> None:
+        """Raise an exception if the task cannot be submitted. The caller holds the outbox's lock."""
+        ledger = self._ledger
+        if ledger.refusal is not None and (ledger.has_failed or not late):
+            raise self.refusal()
+        if number not in self._outbox.defined:
+            raise StaleNumber
+
+    def add(  # noqa: PLR0912, PLR0915 - small tasks come here too, so nothing is moved into calls
+        self,
+        number: int,
+        options: OptionSet,
+        kind: int,
+        arguments: wire.Payload,
+        dependencies: list[int],
+        late: bool = False,
+        flags: int = 0,
+        queued: Future[Any] | None = None,
+    ) -> Future[Any]:
+        """Submit a task in its general form: with attachments, dependencies, or for a Swift executor.
+
+        `late` means that it belongs to a call that was made before the shutdown. For `queued`, see
+        `ActorCalls.submit`.
+        """
+        if self._running is not None:
+            _import_guard.check("submits tasks")
+        if hooks and not flags and kind != wire.KIND_COMMAND and queued is None:
+            codec, plain, buffers = arguments
+            arguments = wire.Payload(codec, with_context(codec, plain, options.given.name), buffers)
+        count = len(arguments.data) + sum(map(len, arguments.buffers))
+        if options.callee and count < limits.INLINE_BYTES_MAX and not (arguments.buffers or dependencies):
+            calls = self._actors or self.actor_calls()
+            return calls.submit(number, options, kind, arguments.codec, bytes(arguments.data), None, queued)
+        size = count + _HEAD + 8 * len(dependencies)
+        if size > limits.PAYLOAD_BYTES_MAX:
+            raise LimitExceeded(too_large(size), size)
+        size = min(size, limits.COUNTED_PAYLOAD_BYTES_MAX)
+        if len(dependencies) > limits.DEPENDENCIES_PER_TASK_MAX:
+            raise LimitExceeded(
+                f"{len(dependencies)} futures among the arguments of one task, more than "
+                f"dependencies_per_task_max ({limits.DEPENDENCIES_PER_TASK_MAX})"
+            )
+        if 0 in dependencies:
+            return self.failed(CancelledError("a future among its arguments was cancelled"), late)
+        outbox, ledger = self._outbox, self._ledger
+        future: Future[Any] | None = None
+        try:
+            if not ledger.credit.allows(size, ledger.sequence):
+                self.engine.wait_for_credit(size, late)
+            data = self._snapshot(arguments.data)
+            upload = (data, *arguments.buffers) if count > ledger.uploads.above else ()
+            # A late task is a part of `map`, whose futures the program never gets.
+            if options.callee or late or ledger.detached or kind != wire.KIND_PYTHON or flags:
+                kept = "actor" if options.callee else "internal"
+            else:
+                kept = ledger.kept.call(data, arguments.buffers, dependencies)
+            attachments: list[wire.Bytes]
+            if upload:
+                flags |= wire.IS_UPLOADED
+                payload, attachments = transfer_records.announcement(arguments.codec, upload), []
+            else:
+                payload, attachments = wire.payload(arguments.codec, data, arguments.buffers)
+            if "ps1" in _system:
+                ledger.cells.note(ledger.sequence)
+            with self._outbox_lock:
+                self._check(number, late)
+                function = ledger.kept.functions[number]
+                future = Future(self.engine, size, function, kept) if queued is None else sized(queued, size)
+                parent = self._parent()
+                while not future.sequence:
+                    sequence = ledger.sequence + 1
+                    chosen = outbox.define_options(options)
+                    if ledger.labels_tasks:
+                        set_label(future, number, options.given)
+                    if options.callee and self._actors:
+                        self._actors.note(options.callee)
+                    record = client_records.submit(
+                        sequence, number, chosen, kind, payload, dependencies, parent,
+                        len(attachments), flags,
+                    )  # fmt: skip
+                    new, length = (record,), len(record)
+                    # A signal handler may have submitted a task in the meantime, as in `submit`.
+                    if ledger.sequence < sequence:
+                        is_first = not outbox.tasks
+                        future.sequence = ledger.sequence = sequence
+                        self._table[sequence] = future
+                        if upload:
+                            ledger.uploads[sequence] = upload
+                        elif flags == wire.IS_ATTACHED:
+                            ledger.attached |= {sequence}
+                        outbox.records += new
+                        outbox.attachments += attachments
+                        outbox.size += length
+                        outbox.tasks += 1
+                        outbox.task_bytes += size
+                        ledger.credit.bytes_submitted += size
+                if attachments or outbox.size >= limits.FRAME_BYTES:
+                    outbox.close_frame()
+            self.engine.send_gathered(is_first)
+        except BaseException as error:
+            if queued is None:
+                self.engine.cancelling.submit_interrupted(future, error)
+            raise
+        return future
+
+    def _parent(self) -> tuple[int, int] | None:
+        """Session and sequence number of the running task, if this code runs in one."""
+        blocked = self.engine.blocked
+        return None if blocked is None else blocked.subtasks.parent()
+
+    def keep(self, data: wire.Bytes) -> wire.Bytes:
+        """A copy of a large buffer, in the memory from which it is sent."""
+        return self._snapshot(data)
+
+    def submit_listing(
+        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
+    ) -> Future[Any]:
+        """Submit a call of a Dask graph.
+
+        If its value is an iterator, the value is sent as a list of its items.
+        """
+        if isinstance(function, SwiftFunction):
+            return self.submit(function, args, kwargs, options)
+        return self.submit(self.definitions.listing(function), args, kwargs, named(function, options))
+
+    def submit_task(
+        self,
+        function: TaskFunction[..., T],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        options: OptionSet,
+    ) -> Future[T]:
+        """Submit a call of a function with options of its own. `options` has precedence over these."""
+        key = function.decorated(), options
+        merged = self._merged.get(key)
+        if merged is None:
+            if len(self._merged) >= limits.MERGED_OPTIONS_MAX:
+                self._merged.clear()
+            both = function.merged_options(options.given)
+            cached = self.cached() if both.uses_cache() else None
+            merged = self._merged[key] = option_set(both), both.time_limits, cached
+        number, time_limits, cached = merged
+        future: Future[T] = (cached or self).submit(function.importable(), args, kwargs, number)
+        set_limits(future, time_limits)
+        return future
+
+    def options(self, options: TaskOptions) -> OptionSet:
+        """The options in the form that the other methods take."""
+        return option_set(options)
+
+    def failed(self, error: BaseException, late: bool = False) -> Future[Any]:
+        """A failed future, for a call that could not be submitted."""
+        if self._ledger.refusal is not None and not late:
+            raise self.refusal()
+        return failed(self.engine, error)
+
+    def refusal(self) -> BaseException:
+        """The reason why nothing can be submitted.
+
+        Each call returns a new exception with its own traceback.
+        """
+        refusal = self._ledger.refusal
+        assert refusal is not None
+        return copy.copy(refusal).with_traceback(None)
+
+
+keep_released_names(__name__)

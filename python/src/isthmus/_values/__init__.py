@@ -1,0 +1,1 @@
+"""Encodes a call with its options, and decodes its outcome. No IO."""
