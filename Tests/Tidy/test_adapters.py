@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from isthmus_bridge.base.adapters import CLOUDPICKLE, DASK, RAY
+from isthmus_bridge.base.adapters import CLOUDPICKLE
+from isthmus_bridge.engines.dask.private_names import DASK
+from isthmus_bridge.engines.ray.private_names import RAY
 
 ROOT = Path(__file__).resolve().parents[2]
 #: The second one runs as a program, with a Python that may not have the package.

@@ -24,7 +24,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from isthmus_bridge.backends import base, kept, remote
 from isthmus_bridge.backends.base import Backend, BackendError, Call, CallId, Health, Outcome
 from isthmus_bridge.backends.group import Group
-from isthmus_bridge.engines.dask.whole_graphs import is_graph
 from isthmus_bridge.tasks import references
 
 if TYPE_CHECKING:
@@ -293,8 +292,11 @@ class GroupingBackend(Backend):
         for together in waiting.values():
             self._go(together)
 
+    def _goes_alone(self, call: Call) -> bool:
+        return call.id.attempt > 1 or bool(references.found(call.arguments[1]))
+
     def _group_size(self, call: Call) -> int:
-        if call.id.attempt > 1 or references.found(call.arguments[1]) or is_graph(call):
+        if self._goes_alone(call):
             return 1
         seconds = self._seconds.get(_key(call), AHEAD_SECONDS)
         self._recent = max(1, min(GROUP_CALLS_MAX, int(self.group_seconds / seconds)))

@@ -365,7 +365,10 @@ class _Run:
             ran = time.perf_counter() - began
             del args, kwargs, values
             parts = results.value_parts(value, work.codec, call)
-            references.check_result(value, parts[0][2])
+            if "ray" in sys.modules:
+                from isthmus_bridge.engines.ray.references import check_result
+
+                check_result(value, parts[0][2])
             if any(memoryview(one).nbytes > base.PART_BYTES_MAX for one in (parts[0][2], *parts[0][3])):
                 here.limit = f"its result is too large; {base.TOO_LARGE}"
                 raise results.TooLargeError(here.limit)

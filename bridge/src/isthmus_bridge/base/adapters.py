@@ -1,7 +1,6 @@
-"""The private names of cloudpickle, Ray and Dask that Isthmus uses. Any release may drop one of them.
+"""Access to the private names of a library, which any release may drop, and those of cloudpickle.
 
-Nothing is imported before its first use. Only `engines.ray.local` has such names too, because it also runs
-without this package.
+Nothing is imported before its first use. Dask and Ray have their tables in their folders, as `private_names`.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from typing import Any, Final
 from isthmus_bridge.base.exceptions import IsthmusError
 from isthmus_bridge.base.released_names import keep_released_names
 
-__all__ = ["CLOUDPICKLE", "DASK", "RAY", "Unsupported"]
+__all__ = ["CLOUDPICKLE", "Adapter", "Unsupported"]
 
 
 class Unsupported(IsthmusError, ImportError):
@@ -93,51 +92,6 @@ CLOUDPICKLE: Final = Adapter(
     **{name: f"cloudpickle.cloudpickle:_{name}" for name in _OF_CLOUDPICKLE.split()},
     function_reduce="cloudpickle:Pickler._function_reduce",
     dynamic_function_reduce="cloudpickle:Pickler._dynamic_function_reduce",
-)
-
-RAY: Final = Adapter(
-    auto_init_hook="ray._private.auto_init_hook",
-    head_resource="ray._common.constants:HEAD_NODE_RESOURCE_NAME",
-    constants="ray._private.ray_constants",
-    worker="ray._private.worker",
-    init_grpc_channel="ray._private.grpc_utils:init_grpc_channel ray._private.utils:init_grpc_channel",
-    create_package="ray._private.runtime_env.packaging:create_package",
-    upload_py_modules="ray._private.runtime_env.py_modules:upload_py_modules_if_needed",
-    upload_working_dir="ray._private.runtime_env.working_dir:upload_working_dir_if_needed",
-    **{
-        f"kv_{verb}": f"ray.experimental.internal_kv:_internal_kv_{verb}"
-        for verb in ("del", "exists", "get", "list", "put")
-    },
-    ActorClassMetadata="ray.actor:_ActorClassMetadata",
-    node_of="ray:._global_node",
-    function_of="ray:._function",
-    options_of="ray:._default_options",
-    actor_of="ray:._actor_handle",
-    method_name_of="ray:._method_name",
-)
-
-DASK: Final = Adapter(
-    task_spec="dask._task_spec",
-    execute_subgraph="dask._task_spec:_execute_subgraph",
-    HLGExprSequence="dask._expr:_HLGExprSequence",
-    shuffle_group="dask.dataframe.dask_expr._shuffle:DiskShuffle._shuffle_group",
-    store_chunk="dask.array.core:load_store_chunk",
-    load_chunk="dask.array.core:load_chunk",
-    write_hdf="dask.dataframe.io.hdf:_pd_to_hdf",
-    read_hdf="dask.dataframe.io.hdf:_read_hdf",
-    P2PBarrierTask="distributed.shuffle._core:P2PBarrierTask",
-    shuffle_unpack="distributed.shuffle._shuffle:shuffle_unpack",
-    rechunk_unpack="distributed.shuffle._rechunk:rechunk_unpack",
-    merge_unpack="distributed.shuffle._merge:merge_unpack",
-    split_axes="distributed.shuffle._rechunk:split_axes",
-    clients="distributed.client:Client._instances",
-    scatter="distributed.client:Client._scatter",
-    cancel="distributed.client:Client._cancel",
-    run="distributed.client:Client._run",
-    is_producer="dask:._data_producer",
-    scheduler_of="distributed:._scheduler_identity",
-    state_of="distributed:._state",
-    worker_variable_of="distributed:._worker_cvar",
 )
 
 

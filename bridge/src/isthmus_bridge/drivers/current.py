@@ -39,7 +39,7 @@ class Shipped(NamedTuple):
 
 
 def adapter() -> Any:
-    """The module for this engine. It has `install()` for a driver, and `clean_up(name, notes)`."""
+    """The module for this engine. It has `install()`, `shares_packages()` and `clean_up(name, notes)`."""
     return importlib.import_module(f"isthmus_bridge.engines.{os.environ[ENGINE]}.driver.adapter")
 
 

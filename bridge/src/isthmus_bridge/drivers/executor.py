@@ -129,18 +129,9 @@ def _task() -> tuple[str, int]:
 def _announce() -> None:
     if tenants.folder:
         run_folder.assign(tenants.folder, *_task())
-    if tenants.current is not None and tenants.current.packages and not _shares_packages():
+    if tenants.current is not None and tenants.current.packages and not current.adapter().shares_packages():
         engine = os.environ[current.ENGINE].title()
         _tell(f"{written.NOTICE}has its packages, but the workers of {engine} do not: install them there\n")
-
-
-def _shares_packages() -> bool:
-    """A Dask that the backend has started runs the tasks of a driver with that driver's Python."""
-    if os.environ[current.ENGINE] != "dask":
-        return False
-    from isthmus_bridge.engines.dask.driver import values as dask_values
-
-    return bool(json.loads(os.environ[dask_values.ENGINE])["sockets"])
 
 
 def _report_changes() -> None:

@@ -11,12 +11,12 @@ import re
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.base import advice
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.pickles import caches, dependencies, namespaces, script_classes, sources
 from isthmus_bridge.pickles.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.pickles.namespaces import loading
+from isthmus_bridge.runtime.missing_modules import missing_module
 from isthmus_bridge.values import both_forms, layouts, neutral
 
 if TYPE_CHECKING:
@@ -72,7 +72,7 @@ def loading_failed(what: str, error: BaseException) -> str:
     if not isinstance(error, ModuleNotFoundError):
         return words
     return (
-        f"{words}. {advice.missing_module(error.name)} Or send its functions and classes by value: "
+        f"{words}. {missing_module(error.name)} Or send its functions and classes by value: "
         "cloudpickle.register_pickle_by_value(module)"
     )
 

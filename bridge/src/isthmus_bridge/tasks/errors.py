@@ -8,7 +8,6 @@ import pickle
 import traceback
 from typing import Any, NamedTuple
 
-from isthmus_bridge.base import advice
 from isthmus_bridge.base.limits import (
     EXCEPTION_BASES_MAX,
     EXCEPTION_BYTES_MAX,
@@ -18,6 +17,7 @@ from isthmus_bridge.base.limits import (
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import rebuilding
 from isthmus_bridge.pickles.pickling import dump_by_value
+from isthmus_bridge.runtime.missing_modules import missing_module
 
 __all__ = ["Failure", "describe", "exception_name"]
 
@@ -125,7 +125,7 @@ def _traceback(error: BaseException) -> str:
         _cut_own_frames(told)
         text = "".join(told.format())
         if isinstance(error, ModuleNotFoundError) and told.stack:
-            text += f"{advice.missing_module(error.name)}\n"
+            text += f"{missing_module(error.name)}\n"
         return _cut(text)
     except _RAISED_BY_CLASSES as problem:
         return f"{exception_name(error)}: <no traceback: formatting it raised {exception_name(problem)}>\n"

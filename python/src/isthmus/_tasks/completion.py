@@ -14,9 +14,9 @@ from .._base import limits
 from .._base.durations import Duration, in_seconds
 from .._base.interrupts import is_interactive
 from .._base.threaded import stop_of_thread
-from .._engines.dask.persisted import futures_of
 from .._session.future_internals import cancel_interrupted
 from ..future import read_answer
+from .ties.collections import futures_of
 
 #: Polars installs a handler for Ctrl-C after which the system resumes a wait, unless that has a timeout.
 _FOR_EVER_SECONDS = 1e9

@@ -17,11 +17,11 @@ from isthmus_bridge.base.released_names import keep_released_names
 
 from .._base.durations import Duration, in_seconds
 from .._base.threaded import call_in_loop
-from .._engines.dask.persisted import futures_of
 from .._session.future_owner import Owner
 from .._session.task_table import lacks_value
 from ..future import Future
 from .completion import replaced
+from .ties.collections import futures_of
 
 if TYPE_CHECKING:
     from .signatures.argument_types import DaskCollection

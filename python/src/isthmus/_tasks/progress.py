@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from isthmus_bridge.base import advice, oldest
 from isthmus_bridge.base.released_names import keep_released_names
 
-from .._engines.dask.persisted import futures_of
 from .signatures.calls import as_completed
+from .ties.collections import futures_of
 
 if TYPE_CHECKING:
     from ..future import Future

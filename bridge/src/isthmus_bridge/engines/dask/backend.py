@@ -29,17 +29,18 @@ from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.carrying import boot_text, carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
-from isthmus_bridge.base.adapters import DASK
 from isthmus_bridge.engines.dask import local, port, tls
 from isthmus_bridge.engines.dask.claims import CLAIMS_TEXT
 from isthmus_bridge.engines.dask.driver import adapter
 from isthmus_bridge.engines.dask.local import CLUSTER_DEFAULTS
+from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.engines.dask.whole_graphs import MARK, is_graph
 from isthmus_bridge.tasks import references
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
 
+    from isthmus_bridge.backends.base import Call
     from isthmus_bridge.backends.loading import Address
 
 __all__ = ["CLUSTER_DEFAULTS", "DaskBackend", "make"]
@@ -266,6 +267,9 @@ class DaskBackend(GroupingBackend):
         except (asyncio.TimeoutError, OSError):
             if client is self._client:
                 self.disconnected("its scheduler does not answer")
+
+    def _goes_alone(self, call: Call) -> bool:
+        return is_graph(call) or super()._goes_alone(call)
 
     def send(self, group: Group) -> None:
         data, buffers = group.task

@@ -12,9 +12,9 @@ from importlib import import_module
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.base.adapters import DASK
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.engines.dask import shuffle
+from isthmus_bridge.engines.dask.private_names import DASK
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

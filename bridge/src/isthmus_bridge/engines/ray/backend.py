@@ -26,11 +26,11 @@ from isthmus_bridge.backends.base import BackendError, Options
 from isthmus_bridge.backends.carrying import carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.engines.ray import environments, errors, local, probe, task
 from isthmus_bridge.engines.ray.driver import adapter
 from isthmus_bridge.engines.ray.head import HEAD_ENVIRONMENT, UV_RUN, Head
 from isthmus_bridge.engines.ray.local import MODE
+from isthmus_bridge.engines.ray.private_names import RAY
 from isthmus_bridge.engines.ray.probe import CLIENT_PORT
 from isthmus_bridge.engines.ray.task import key_prefix
 

@@ -6,8 +6,8 @@ import os
 from functools import partial
 from typing import Any
 
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.base.released_names import keep_released_names
+from isthmus_bridge.engines.ray.private_names import RAY
 
 __all__ = ["Body", "call_method"]
 

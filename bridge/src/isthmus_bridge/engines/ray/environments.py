@@ -14,7 +14,7 @@ from typing import Any
 
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS
-from isthmus_bridge.base.adapters import RAY
+from isthmus_bridge.engines.ray.private_names import RAY
 
 __all__ = ["PIN_SECONDS", "checked", "local_paths", "pin", "read", "uploaded"]
 

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from isthmus_bridge.backends.base import BackendError
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.engines.ray import local
+from isthmus_bridge.engines.ray.private_names import RAY
 
 __all__ = ["CLIENT_PORT", "check_local_clusters", "check_server"]
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.backends.carrying import boot_text
-from isthmus_bridge.base.adapters import RAY
+from isthmus_bridge.engines.ray.private_names import RAY
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,7 +27,7 @@ def provided(package, origins):
 
     if install(*package):
         return None
-    references = importlib.import_module("isthmus_bridge.references")
+    references = importlib.import_module("isthmus_bridge.engines.ray.references")
     keys = references.keys(origins, "ray", references.cluster_in_ray())
     found = [ray.cloudpickle.loads(bytes.fromhex(key)) for key in keys.values()]
     return dict(zip(keys, ray.get(found)))

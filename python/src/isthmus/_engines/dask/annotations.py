@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from functools import cached_property
 from typing import Any, Final
 
-from isthmus_bridge.base.adapters import DASK
+from isthmus_bridge.engines.dask.private_names import DASK
 
 from ..._base import limits
 from ...options import TaskOptions

@@ -13,7 +13,7 @@ from functools import partial
 from operator import is_
 from typing import Any, Final
 
-from isthmus_bridge.base.adapters import DASK
+from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.pickles.pickling import MAIN
 from isthmus_bridge.tasks.graphs import Call

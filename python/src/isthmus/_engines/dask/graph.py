@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
-from isthmus_bridge.base.adapters import DASK
+from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.tasks.graphs import Call, container, identity, run_node
 
 #: Types of keys in the older notation.

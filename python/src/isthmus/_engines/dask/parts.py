@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from importlib import import_module
 from typing import Any, Final, Literal
 
-from isthmus_bridge.base.adapters import DASK
+from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.tasks.graphs import KeptPart, identity, value_of
 
 from ..._session.link.option_sets import DEFAULTS

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterable, Iterator
 from concurrent.futures import Future
 from typing import Any
 
-from isthmus_bridge.base.adapters import DASK
+from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.tasks.graphs import KeptPart
 
 
 def futures_of(given: Any) -> Iterable[Any]:
     """These futures. A collection, alone or among them, stands for the futures in its graph."""
-    if "dask" not in sys.modules:
-        futures: Iterable[Any] = given
-        return futures
     found = []
     for one in [given] if _is_collection(given) else given:
         if not isinstance(one, Future) and _is_collection(one):

@@ -17,8 +17,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
-from isthmus_bridge.base.adapters import DASK
 from isthmus_bridge.engines.dask import shuffle
+from isthmus_bridge.engines.dask.private_names import DASK
 
 from ..._tasks.task import TaskFunction
 from . import limits

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from isthmus_bridge.base import oldest
-from isthmus_bridge.base.adapters import DASK
+from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.engines.dask.writes import Exclusion
 from isthmus_bridge.tasks.graphs import identity, value_of
 
@@ -110,9 +110,10 @@ class Source:
         self, submitter: Submitter, layers: list[Any], options: TaskOptions, form: str
     ) -> Future[Any] | None:
         from isthmus_bridge.engines.dask.whole_graphs import compute
-        from isthmus_bridge.tasks.references import origin_of
 
-        held = {key: tuple(origin_of("dask", one)) for key, one in self._held.items()}
+        from .handles import origin_of
+
+        held = {key: tuple(origin_of(one)) for key, one in self._held.items()}
         with as_futures(), handles.reduced_by(_as_in_dask):
             call = layers, self._wanted, held, form
             future = submitter.submit(compute, call, {}, submitter.options(options))

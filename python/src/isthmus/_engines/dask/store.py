@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from importlib import import_module
 from typing import Any, Final
 
-from isthmus_bridge.base.adapters import DASK
+from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.engines.dask.writes import Exclusion
 from isthmus_bridge.tasks.graphs import by_name
 

@@ -8,8 +8,8 @@ import math
 from dataclasses import replace
 from typing import Any, Final
 
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.engines.ray.calls import Body, call_method
+from isthmus_bridge.engines.ray.private_names import RAY
 
 from ..._base.function_names import function_name
 from ..._session.threads.engine import Engine

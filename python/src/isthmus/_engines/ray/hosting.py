@@ -14,9 +14,9 @@ from typing import Any, Final
 import ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.engines.ray import probe as ray_probe
 from isthmus_bridge.engines.ray.driver import adapter
+from isthmus_bridge.engines.ray.private_names import RAY
 
 from ..hosting.pool import CHECKED_MACHINES_MAX, Pool
 

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import logging
-import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.tasks.graphs import identity
 
 from ..._base import limits
@@ -27,16 +25,6 @@ from ...errors import LimitExceeded
 from ...future import Future
 from ...options import TaskOptions
 from .rule import obstacle, tied_to, warn
-
-
-class _Reduced:
-    """Is pickled as the function says."""
-
-    def __init__(self, reduce: Callable[[], Any]) -> None:
-        self._reducer = reduce
-
-    def __reduce__(self) -> Any:
-        return self._reducer()
 
 
 class Tie:
@@ -62,31 +50,24 @@ class Tie:
             warn(message)
 
     def call(self, function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, Any, Any]:
-        """What to pickle. As in Ray, a remote function gets values only for its direct arguments."""
+        """What to pickle."""
         self._is_rays = type(function).__module__ == "isthmus_bridge.tied.ray_calls"
         if not self._is_rays:
             return function, args, kwargs
+        from ..._engines.ray.handles import remote_call
 
-        def marked(one: Any) -> Any:
-            is_reference = isinstance(one, sys.modules["ray"].ObjectRef)
-            return _Reduced(partial(self._value, "ray", one)) if is_reference else one
-
-        bare = type(function)(function.func)
-        bare.variables = function.variables
-        named = {name: marked(one) for name, one in (function.keywords | kwargs).items()}
-        return bare, tuple(map(marked, function.args + args)), named
+        return remote_call(function, args, kwargs, partial(self._value, "ray"))
 
     def _reduce(self, name: str, is_value: bool, handle: Any) -> Any:
-        if is_value and self._is_rays and name == "ray":
-            what = "a remote function gets {!r} as a reference"
-            return self._in_ray(handle, what, "make it an argument of its own")
+        if name == "ray":
+            from ..._engines.ray.handles import own_form
+
+            tie = partial(self._require, name, handle)
+            if form := own_form(handle, tie, stays_reference=is_value and self._is_rays):
+                return form
         if is_value:
             return self._value(name, handle)
         kind = type(handle).__name__
-        if kind == "ClientRemoteMethod":
-            return getattr, (RAY.actor_of(handle), RAY.method_name_of(handle))
-        if kind == "ClientActorHandle":
-            return self._in_ray(handle, "the call contains {!r}", "call the actor from this program")
         if self.options.drives != name and (why := self._tie(name)):
             self._warnings.add(
                 f"a call contains {name.capitalize()}'s {kind.strip('_').removesuffix('Metadata')}, but runs "
@@ -103,14 +84,12 @@ class Tie:
             self.options = tied_to(name, self.options)
         return why
 
-    def _in_ray(self, handle: Any, what: str, cure: str) -> Any:
-        from isthmus_bridge.tasks.references import handle_in_ray, origin_of
-
-        if why := self._copies or self._tie("ray"):
-            raise TypeError(f"{what.format(handle)}, which needs Ray, but {why}: {cure}")
-        _check_connected("ray", handle)
+    def _require(self, name: str, handle: Any, what: str, cure: str) -> None:
+        """Tie the call, which cannot run elsewhere because of this handle."""
+        if why := self._copies or self._tie(name):
+            raise TypeError(f"{what.format(handle)}, which needs {name.capitalize()}, but {why}: {cure}")
+        _check_connected(name, handle)
         self.kept[-id(handle)] = handle, None
-        return handle_in_ray, (tuple(origin_of("ray", handle)),)
 
     def _value(self, name: str, handle: Any) -> Any:
         from isthmus_bridge.tasks.references import reduced
@@ -120,7 +99,11 @@ class Tie:
         if id(handle) not in self.kept:
             _check_connected(name, handle)
             why = self._copies or self._tie(name)
-            form = (identity, (self._fetched(name, handle, why),)) if why else reduced(name, handle)
+            form: Any
+            if why:
+                form = identity, (self._fetched(name, handle, why),)
+            else:
+                form = reduced(handles.of_engine(name).origin_of(handle))
             self.kept[id(handle)] = handle, form
         return self.kept[id(handle)][1]
 
@@ -136,10 +119,10 @@ class Tie:
         late = threading.Timer(limits.ENGINE_VALUE_SECONDS, logging.getLogger("isthmus").warning, [words])
         try:
             late.start()
-            return sys.modules["ray"].get(handle) if name == "ray" else handle.result()
+            return handles.of_engine(name).value_of(handle)
         except Exception as error:
             raise_if_from_handler(error)
-            self.failure = getattr(error, "cause", error) if name == "ray" else error
+            self.failure = handles.of_engine(name).cause_of(error)
             raise
         finally:
             late.cancel()
@@ -147,7 +130,7 @@ class Tie:
 
 def _check_connected(name: str, handle: Any) -> None:
     """Otherwise, a call of Ray would start a cluster."""
-    if not (sys.modules["ray"].is_initialized() if name == "ray" else handle.client):
+    if not handles.of_engine(name).is_connected(handle):
         raise TypeError(f"this process is not connected to the {name.capitalize()} that has the value")
 
 

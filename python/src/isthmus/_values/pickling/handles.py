@@ -8,36 +8,53 @@ from __future__ import annotations
 
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import arrays
 
 from ...errors import IsthmusError
 from .packing import PROTOCOL, is_packing
 
-#: Each class with its module, its engine, and whether it stands for a value.
-_CLASSES: Final = (
-    ("distributed.client", "Future", "dask", True),
-    ("distributed.actor", "Actor", "dask", False),
-    ("distributed.event", "Event", "dask", False),
-    ("distributed.lock", "Lock", "dask", False),
-    ("distributed.queues", "Queue", "dask", False),
-    ("distributed.semaphore", "Semaphore", "dask", False),
-    ("distributed.variable", "Variable", "dask", False),
-    ("ray", "ObjectRef", "ray", True),
-    ("ray.util.client.common", "ClientObjectRef", "ray", True),
-    ("ray.actor", "ActorHandle", "ray", False),
-    ("ray.util.client.common", "ClientActorHandle", "ray", False),
-    ("ray.util.client.common", "ClientRemoteMethod", "ray", False),
-    # Each remote class has a type of its own, but all contain this.
-    (*RAY.place("ActorClassMetadata"), "ray", False),
-    ("ray.remote_function", "RemoteFunction", "ray", False),
-)
+if TYPE_CHECKING:
+    from isthmus_bridge.tasks.references import Origin
+
+#: Each engine with the package that defines its handles.
+_PACKAGES: Final = {"dask": "distributed", "ray": "ray"}
+
+
+class OfEngine(Protocol):
+    """What the module `handles` of an engine provides."""
+
+    @property
+    def CLASSES(self) -> Iterable[tuple[str, str, bool]]:  # noqa: N802 - it is a constant of a module
+        """The module and the name of each class of handles, and whether it stands for a value."""
+
+    def is_connected(self, handle: Any) -> bool:
+        """Whether this process can ask the engine about the handle."""
+
+    def origin_of(self, handle: Any) -> Origin:
+        """Where the value of the handle is."""
+
+    def value_of(self, handle: Any) -> Any:
+        """Wait for the value of the handle."""
+
+    def cause_of(self, error: Exception) -> BaseException:
+        """What the task has raised, if `value_of` has raised this."""
+
+
+def of_engine(name: str) -> OfEngine:
+    """Only a program that has imported the engine pays for this import."""
+    if name == "ray":
+        from ..._engines.ray import handles as of_ray
+
+        return of_ray
+    from ..._engines.dask import handles as of_dask
+
+    return of_dask
 
 
 class HandleError(IsthmusError, TypeError):
@@ -72,7 +89,9 @@ def _reduce(engine: str, is_value: bool, handle: Any) -> Any:
 def _reducers() -> dict[Any, Callable[[Any], Any]]:
     return {
         getattr(sys.modules.get(module), name, None): partial(_reduce, engine, is_value)
-        for module, name, engine, is_value in _CLASSES
+        for engine, package in _PACKAGES.items()
+        if package in sys.modules
+        for module, name, is_value in of_engine(engine).CLASSES
     }
 
 

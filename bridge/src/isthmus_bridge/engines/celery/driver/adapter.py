@@ -11,7 +11,7 @@ from isthmus_bridge.drivers import current, limits
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["clean_up", "environment", "install"]
+__all__ = ["clean_up", "environment", "install", "shares_packages"]
 
 _APP: Final = "ISTHMUS_CELERY_APP"
 _APP_FOLDER: Final = "ISTHMUS_CELERY_FOLDER"
@@ -59,6 +59,11 @@ def _ids(part: Any) -> Iterator[str]:
             yield from _ids([part["kwargs"].get(name) for name in ("tasks", "header", "body")])
         elif found := part.get("options", {}).get("task_id"):
             yield found
+
+
+def shares_packages() -> bool:
+    """The workers of Celery have their own Python."""
+    return False
 
 
 def clean_up(_name: str, notes: list[str]) -> None:

@@ -15,10 +15,10 @@ from typing import Any, Final
 import dask.config
 import distributed
 
-from isthmus_bridge.base.adapters import DASK
 from isthmus_bridge.drivers import current, limits
 from isthmus_bridge.engines.dask import sockets
 from isthmus_bridge.engines.dask.driver.values import ENGINE
+from isthmus_bridge.engines.dask.private_names import DASK
 
 __all__ = ["Remote", "at_start", "engine", "loaded", "pack", "plugin"]
 

@@ -9,10 +9,10 @@ from typing import Any, Final
 
 import distributed
 
-from isthmus_bridge.base.adapters import DASK
 from isthmus_bridge.drivers import current
 from isthmus_bridge.engines.dask.driver import parcel as dask_parcel
 from isthmus_bridge.engines.dask.driver.parcel import Remote, loaded
+from isthmus_bridge.engines.dask.private_names import DASK
 
 __all__ = ["Session", "leave", "sessions"]
 

@@ -13,12 +13,12 @@ import threading
 import warnings
 from typing import Any, Final
 
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.base.after_import import after_import
 from isthmus_bridge.drivers import current
 from isthmus_bridge.engines.ray import local
+from isthmus_bridge.engines.ray.private_names import RAY
 
-__all__ = ["clean_up", "environment", "install"]
+__all__ = ["clean_up", "environment", "install", "shares_packages"]
 
 _ADDRESSES: Final = "ISTHMUS_RAY_ADDRESSES"
 """The variable with the address that drivers use, and then that of the client server."""
@@ -155,6 +155,11 @@ def _cautions(ray: Any, ignored: list[str], lacking: str, *, has_own_folder: boo
             "write there stay there: use shared storage for those"
         )
     return found
+
+
+def shares_packages() -> bool:
+    """The workers of Ray have their own Python."""
+    return False
 
 
 def clean_up(_name: str, notes: list[str]) -> None:

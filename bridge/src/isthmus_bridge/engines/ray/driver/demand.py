@@ -10,8 +10,8 @@ import functools
 import time
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.drivers import limits
+from isthmus_bridge.engines.ray.private_names import RAY
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -18,9 +18,9 @@ import zipfile
 from pathlib import Path
 from typing import Any, Final
 
-from isthmus_bridge.base.adapters import RAY
 from isthmus_bridge.drivers import current, limits, run_folder
 from isthmus_bridge.engines.ray.driver.startup import sitecustomize as startup
+from isthmus_bridge.engines.ray.private_names import RAY
 from isthmus_bridge.runtime import path_order
 
 __all__ = ["runtime_env"]

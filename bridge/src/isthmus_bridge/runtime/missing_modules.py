@@ -1,0 +1,29 @@
+"""What to do about a module that a task cannot import."""
+
+from __future__ import annotations
+
+import sys
+
+from isthmus_bridge.base.advice import is_built
+
+__all__ = ["missing_module"]
+
+
+def missing_module(name: str | None) -> str:
+    """What to do if an executor cannot import a module."""
+    from isthmus_bridge.runtime import program_modules
+
+    return program_modules.explain(name) + _supplying()
+
+
+def _supplying() -> str:
+    if is_built(sys.executable):
+        return (
+            "The tasks of this client do not see the worker's packages: add the module's package to the "
+            "client's `packages`, or send the module with Client(py_modules=[...])."
+        )
+    return (
+        "Install the module on the worker, have it installed with Client(packages=[...]), or send it with "
+        "Client(py_modules=[...]). Or add its folder to the path (PYTHONPATH, sys.path) before you start the "
+        "worker, or create the client that starts the cluster."
+    )
