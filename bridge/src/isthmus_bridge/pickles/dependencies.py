@@ -70,8 +70,8 @@ class _Reference(NamedTuple):
         return dependency, (self.place,)
 
 
+# Not last, because the pickle below has to name `dependency` by its released module.
+keep_released_names(__name__)
+
 ONE_DEPENDENCY = only_dependencies(1)
 """The pickle for a call whose only argument is a future."""
-
-
-keep_released_names(__name__)
