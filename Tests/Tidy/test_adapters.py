@@ -1,4 +1,4 @@
-"""The private names of cloudpickle, Ray and Dask are in `isthmus_bridge.base.adapters`, and nowhere else."""
+"""The private names of cloudpickle, Ray and Dask are in one table for each, and nowhere else."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.engines.ray.private_names import RAY
 
 ROOT = Path(__file__).resolve().parents[2]
-#: The second one runs as a program, with a Python that may not have the package.
-ALLOWED = {"adapters.py", "ray_local.py"}
+#: The last one runs as a program, with a Python that may not have the package.
+ALLOWED = ("base/adapters.py", "dask/private_names.py", "ray/private_names.py", "ray/local.py")
 SOURCES = [path for root in ("python/src", "bridge/src") for path in sorted((ROOT / root).rglob("*.py"))]
 
 LIBRARIES = "cloudpickle|ray|dask|distributed"
@@ -23,6 +23,8 @@ PRIVATE_PATH = re.compile(rf"{LIBRARY}(\.\w+)*[.:]_(?!_)")
 PLACES = " ".join(place for adapter in (CLOUDPICKLE, DASK, RAY) for place in adapter.places.values())
 KNOWN = set(re.findall(r"\b_[A-Za-z]\w+", PLACES))
 OF_NAMED_TUPLES = {"_asdict", "_fields", "_make", "_replace"}
+#: Of `sys` and xarray. test_patches.py checks such names.
+OF_OTHERS = {"_getframe", "_manager"}
 
 
 def private_uses(code: str, *, is_about_them: bool) -> list[str]:
@@ -45,7 +47,7 @@ def private_uses(code: str, *, is_about_them: bool) -> list[str]:
         elif isinstance(node, ast.Constant) and isinstance(node.value, str) and node not in docstrings:
             paths, name = [node.value], node.value if node.value in KNOWN else ""
         found += [path for path in paths if PRIVATE_PATH.search(path)]
-        if is_about_them and re.match("_(?!_)", name) and name not in defined | OF_NAMED_TUPLES:
+        if is_about_them and re.match("_(?!_)", name) and name not in defined | OF_NAMED_TUPLES | OF_OTHERS:
             found.append(name)
     return found
 
@@ -53,8 +55,10 @@ def private_uses(code: str, *, is_about_them: bool) -> list[str]:
 def test_only_the_adapters_have_private_names() -> None:
     found = {}
     for path in SOURCES:
-        is_about_them = bool(re.search(r"\b(of_|on_)?(dask|ray)(\b|_)|references", path.stem))
-        if path.name not in ALLOWED and (uses := private_uses(path.read_text(), is_about_them=is_about_them)):
+        if str(path).endswith(ALLOWED):
+            continue
+        is_about_them = not {"dask", "ray"}.isdisjoint(path.relative_to(ROOT).parts)
+        if uses := private_uses(path.read_text(), is_about_them=is_about_them):
             found[str(path.relative_to(ROOT))] = uses
     assert found == {}
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import graphlib
+import re
 from importlib.util import resolve_name
 from pathlib import Path
 from typing import NamedTuple
@@ -13,23 +14,25 @@ import pytest
 PACKAGE = Path(__file__).resolve().parents[2] / "python" / "src" / "isthmus"
 BRIDGE = Path(__file__).resolve().parents[2] / "bridge" / "src" / "isthmus_bridge"
 
-#: The folders and loose modules of the client, from the lowest layer up. Each may import only itself and
-#: earlier ones, even for type checkers.
+#: The layers of each package, from the lowest up: a folder, with the public modules that belong to it. Each
+#: may import only itself and earlier ones, even for type checkers.
 LAYERS = {
-    "basics": "errors _base _hyperlink _current",
-    "protocol": "_protocol _wire_fields",
-    "values": "_pickling _command_outcomes _outcomes _requirements options _command",
-    "connection": "_transport _task_table _ledger _awaiting _future_owner _future_internals future _link "
-    "_engine _direct",
-    "tasks": "_running_task _completion _signatures _progress _task _ties _definitions _swift_calls "
-    "_submitter _requests _memory _batches _owner _replay",
-    "many calls": "_completion_async _map _graph",
-    "features": "_code _services metrics _streams _actors _cache _redis_broker _netcdf _places",
-    "client": "_methods _cached_tasks _client client _current_client swift_bindings",
-    "libraries": "_native graph viz __init__ ml celery hooks otel",
-    "entry points": "_doctor _run _hosting _backend_worker backend_worker _for_bridge __main__",
+    "isthmus": [
+        *("_base errors", "_protocol", "_transport", "_values options", "_session future", "_tasks"),
+        *("_services metrics", "_actors", "_engines", "_client client swift_bindings", "_native", "graph"),
+        *("viz", "__init__", "ml", "celery", "hooks otel", "_commands backend_worker __main__"),
+    ],
+    "isthmus_bridge": [
+        *("base __init__", "runtime cancellation", "pickles", "values", "tasks otel", "executors"),
+        *("drivers", "backends", "engines", "packages", "bindings"),
+    ],
 }
-ORDER = [part for parts in LAYERS.values() for part in parts.split()]
+RANKS = {
+    (package, part): rank
+    for package, layers in LAYERS.items()
+    for rank, layer in enumerate(layers)
+    for part in layer.split()
+}
 MODULES = {
     ".".join(path.relative_to(root.parent).with_suffix("").parts).removesuffix(".__init__"): path
     for root in (PACKAGE, BRIDGE)
@@ -40,6 +43,33 @@ OF_CLIENT = {module for module, path in MODULES.items() if path.is_relative_to(P
 OFFERING_ML = {"isthmus", "isthmus._client.methods.gangs"}
 #: The one place where the bridge loads the client.
 PLUG_IN = ("isthmus_bridge.base.client_features", "isthmus._client.for_bridge")
+#: The folders of each engine.
+ENGINES = {
+    "dask": ("isthmus._engines.dask", "isthmus_bridge.engines.dask"),
+    "ray": ("isthmus._engines.ray", "isthmus_bridge.engines.ray"),
+    "celery": ("isthmus.celery", "isthmus_bridge.engines.celery"),
+}
+#: Where a lower layer has met an object of an engine, and loads the module that knows it.
+ENGINE_PLUG_INS = {
+    ("isthmus._tasks.ties.collections", "isthmus._engines.dask.persisted"),
+    ("isthmus._tasks.ties.functions", "isthmus._engines.ray.functions"),
+    ("isthmus._tasks.ties.functions", "isthmus.celery._functions"),
+    ("isthmus._tasks.ties.values", "isthmus._engines.ray.handles"),
+    ("isthmus._values.pickling.handles", "isthmus._engines.dask.handles"),
+    ("isthmus._values.pickling.handles", "isthmus._engines.ray.handles"),
+    ("isthmus_bridge.backends.remote", "isthmus_bridge.engines.ray.references"),
+    ("isthmus_bridge.tasks.graphs", "isthmus_bridge.engines.dask.settings"),
+    ("isthmus_bridge.tasks.references", "isthmus_bridge.engines.ray.references"),
+}
+
+
+def rank_of(module: str) -> int:
+    return RANKS[module.partition(".")[0], part_of(module)]
+
+
+def engine_of(module: str) -> str | None:
+    folders = ((engine, f"{folder}.") for engine, folders in ENGINES.items() for folder in folders)
+    return next((engine for engine, folder in folders if f"{module}.".startswith(folder)), None)
 
 
 def part_of(module: str) -> str:
@@ -130,12 +160,36 @@ def edges(facts: dict[str, Facts]) -> set[tuple[str, str]]:
 
 
 def test_each_module_is_in_a_layer() -> None:
-    assert set(map(part_of, OF_CLIENT)) == set(ORDER)
+    assert {(module.partition(".")[0], part_of(module)) for module in MODULES} == set(RANKS)
 
 
-def test_a_part_imports_only_earlier_ones(edges: set[tuple[str, str]]) -> None:
-    rank = {module: ORDER.index(part_of(module)) for module in OF_CLIENT}
-    assert [edge for edge in edges if OF_CLIENT.issuperset(edge) and rank[edge[0]] < rank[edge[1]]] == []
+def test_a_layer_imports_only_earlier_ones(edges: set[tuple[str, str]]) -> None:
+    inside = {(one, other) for one, other in edges if (one in OF_CLIENT) == (other in OF_CLIENT)}
+    assert {(one, other) for one, other in inside if rank_of(one) < rank_of(other)} == ENGINE_PLUG_INS
+
+
+@pytest.mark.parametrize(("module", "plug_in"), sorted(ENGINE_PLUG_INS))
+def test_the_part_of_an_engine_is_loaded_on_first_use(module: str, plug_in: str) -> None:
+    tree = ast.parse(MODULES[module].read_text())
+    tree.body = [node for node in tree.body if not isinstance(node, (ast.FunctionDef, ast.ClassDef))]
+    assert plug_in not in imports(tree, module.rpartition(".")[0])
+
+
+def test_the_folder_of_an_engine_imports_none_of_another(edges: set[tuple[str, str]]) -> None:
+    assert [edge for edge in edges if len({*map(engine_of, edge)} - {None}) > 1] == []
+
+
+def test_only_the_folders_of_an_engine_import_its_library() -> None:
+    statement = re.compile(r"""(?m)(?:^\s*(?:from|import) |import_module\(f?["'])(\w+)[.\s"']""")
+    engines = {"distributed": "dask", "kombu": "celery", "billiard": "celery"} | {one: one for one in ENGINES}
+    found = {
+        module
+        for module, path in MODULES.items()
+        for library in statement.findall(path.read_text())
+        if engines.get(library, engine_of(module)) != engine_of(module)
+    }
+    # This module is sent to the workers of Ray and Dask as one text.
+    assert found == {"isthmus._engines.hosting.node"}
 
 
 def test_viz_imports_only_public_names_of_graph(edges: set[tuple[str, str]]) -> None:
@@ -148,7 +202,7 @@ def test_one_module_of_the_bridge_loads_the_client(edges: set[tuple[str, str]]) 
 
 def test_there_are_no_import_circles(edges: set[tuple[str, str]]) -> None:
     sorter = graphlib.TopologicalSorter(dict.fromkeys(MODULES, ()))
-    for edge in edges - {PLUG_IN}:
+    for edge in edges - {PLUG_IN} - ENGINE_PLUG_INS:
         sorter.add(*edge)
     # Raises `CycleError` with the modules of a circle.
     assert set(sorter.static_order()) == set(MODULES)

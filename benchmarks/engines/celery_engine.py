@@ -42,7 +42,7 @@ class CeleryEngine:
             persistence = ["--appendonly", "yes", "--appendfsync", "always", "--dir", self.folder.name]
             os.environ["ISTHMUS_BENCHMARK_ACKS_LATE"] = "1"
         self.run(str(redis), "--port", "0", "--unixsocket", socket, "--save", "", *persistence)
-        worker = ("worker", "--concurrency", str(self.slots), "-I", "isthmus_bridge.backends.celery_task")
+        worker = ("worker", "--concurrency", str(self.slots), "-I", "isthmus_bridge.engines.celery.task")
         self.run(sys.executable, "-m", "celery", "--app", "benchmarks.celery_app", *worker)
         # Import it after its environment variable was set.
         from ..celery_app import TASKS

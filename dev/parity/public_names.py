@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ast
 import re
+from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -27,14 +28,11 @@ def python_names() -> set[str]:
         if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__":
             exported = set(ast.literal_eval(node.value))
     names = set(exported) - PASSED_ON
-    nodes = [node for path in sorted(PYTHON.rglob("*.py")) for node in ast.parse(path.read_text()).body]
-    # Members that a public class inherits from a private one count as its own.
-    hidden = {
-        node.name: node for node in nodes if isinstance(node, ast.ClassDef) and node.name not in exported
-    }
-    for node in nodes:
+    files = {path: ast.parse(path.read_text()).body for path in sorted(PYTHON.rglob("*.py"))}
+    for path, node in ((path, node) for path, body in files.items() for node in body):
         if isinstance(node, ast.ClassDef) and node.name in exported:
-            for one in (node, *(hidden[base] for base in map(ast.unparse, node.bases) if base in hidden)):
+            # Members that a public class inherits from a private one count as its own.
+            for one in (node, *_private_bases(node, path, files, exported)):
                 names |= _members(node.name, one)
         elif isinstance(node, ast.FunctionDef) and node.name in exported:
             names |= {f"{node.name}({parameter})" for parameter in _parameters(node)}
@@ -43,6 +41,24 @@ def python_names() -> set[str]:
             names |= {f"options({ast.unparse(field)})" for field in fields}
     # These options are not public, see TaskOptions.
     return _without_repeats(names) - {"options(quiet)", "options(role)"}
+
+
+def _private_bases(
+    node: ast.ClassDef, path: Path, files: dict[Path, list[ast.stmt]], exported: set[str]
+) -> Iterator[ast.ClassDef]:
+    """Several modules have a class of the same name, so this follows the imports."""
+    homes = {
+        alias.name: path.parents[item.level - 1].joinpath(*(item.module or "").split(".")).with_suffix(".py")
+        for item in _statements(files[path])
+        if isinstance(item, ast.ImportFrom) and item.level
+        for alias in item.names
+    }
+    for name in {ast.unparse(base).partition("[")[0] for base in node.bases} - exported:
+        home = homes.get(name, path)
+        for base in _statements(files.get(home, [])):
+            if isinstance(base, ast.ClassDef) and base.name == name:
+                yield base
+                yield from _private_bases(base, home, files, exported)
 
 
 def _without_repeats(names: set[str]) -> set[str]:
@@ -76,9 +92,9 @@ def _members(name: str, node: ast.ClassDef) -> set[str]:
 
 
 def _bound_parameters(value: ast.expr) -> list[str]:
-    """Those of a function in `_client/methods` that a class has as a method."""
+    """Those of a function in `_client/methods` or `_engines/dask/methods.py` that a class has as a method."""
     module, _, name = ast.unparse(value).lstrip("_").partition(".")
-    path = PYTHON / "_methods" / f"{module}.py"
+    path = PYTHON / ("_engines/dask" if module == "methods" else "_client/methods") / f"{module}.py"
     body = ast.parse(path.read_text()).body if module.isidentifier() and path.exists() else []
     functions = (node for node in body if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)))
     return [parameter for node in functions if node.name == name for parameter in _parameters(node)]

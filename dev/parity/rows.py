@@ -257,7 +257,7 @@ ROWS: dict[str, list[Row]] = {
         Row("how it ended", "Future.outcome; Outcome; Outcome.status", "RemoteTask.outcome; TaskOutcome*"),
         Row("attempt, worker, times, details", "Outcome.*", "", "Swift: properties of `TaskOutcome`"),
         Row("output", "Future.output; output; Output*", "RemoteTask.output; TaskOutput*"),
-        Row("id for `isthmus explain`", "Future.task_id", "RemoteTask.id"),
+        Row("id for `isthmus explain`", "Future.task_id; Future.sequence", "RemoteTask.id"),
         Row("call stack of a running task", "Future.stack", "RemoteTask.stack"),
         Row(
             "running a failed call in the own process",

@@ -7,7 +7,11 @@ SERVICE_ROWS: dict[str, list[Row]] = {
         Row("hooks", "", "TaskHook*; Arrival*", "Python has them in the module isthmus.hooks"),
     ],
     "Queues and topics": [
-        Row("a queue", "Client.queue; Queue; Queue(*_max)", "Client.queue; MessageQueue; MessageQueue.name"),
+        Row(
+            "a queue",
+            "Client.queue; Queue; Queue.name; Queue(*_max)",
+            "Client.queue; MessageQueue; MessageQueue.name",
+        ),
         Row("its settings", "Client.queue(max_*)", "Client.queue(max*)"),
         Row(
             "on Redis",
@@ -43,7 +47,7 @@ SERVICE_ROWS: dict[str, list[Row]] = {
         ),
         Row("pausing it", "Queue.pause; Queue.resume", "MessageQueue.pause; MessageQueue.resume"),
         Row("emptying it", "Queue.purge; Queue.delete", "MessageQueue.purge; MessageQueue.delete"),
-        Row("a topic", "Client.topic; Topic", "Client.topic; MessageTopic; MessageTopic.name"),
+        Row("a topic", "Client.topic; Topic; Topic.name", "Client.topic; MessageTopic; MessageTopic.name"),
         Row("publishing", "Topic.publish*", "MessageTopic.publish*"),
         Row(
             "subscribing",

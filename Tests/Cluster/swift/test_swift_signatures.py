@@ -190,9 +190,11 @@ SETTINGS = f"""
 mypy_path = {ROOT}/python/src
 no_site_packages = True
 follow_imports = skip
-[mypy-isthmus,isthmus.swift_bindings,isthmus.future,isthmus._session.task_table,isthmus._values.pickling.packing]
+[mypy-isthmus,isthmus.swift_bindings,isthmus.future,isthmus._session.task_table]
 follow_imports = silent
-[mypy-isthmus._session.future_internals,isthmus.options,isthmus._streams.stream,isthmus._actors.handle]
+[mypy-isthmus._values.pickling.packing,isthmus._services.streams.stream]
+follow_imports = silent
+[mypy-isthmus._session.future_internals,isthmus.options,isthmus._actors.handle]
 follow_imports = silent
 """
 

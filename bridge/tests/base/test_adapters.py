@@ -14,10 +14,17 @@ from isthmus_bridge.base.adapters import Adapter, Unsupported
 WORDS = f"does not support cloudpickle {cloudpickle.__version__} .* has no cloudpickle._gone.*'cloudpickle<"
 
 
-@pytest.mark.parametrize("adapter", ["CLOUDPICKLE", "DASK", "RAY"])
-def test_the_installed_release_has_each_name(adapter: str) -> None:
+@pytest.mark.parametrize(
+    ("module", "adapter"),
+    [
+        ("base.adapters", "CLOUDPICKLE"),
+        ("engines.dask.private_names", "DASK"),
+        ("engines.ray.private_names", "RAY"),
+    ],
+)
+def test_the_installed_release_has_each_name(module: str, adapter: str) -> None:
     # Importing Ray changes a process.
-    program = f"from isthmus_bridge.adapters import {adapter} as one; [getattr(one, n) for n in one.places]"
+    program = f"from isthmus_bridge.{module} import {adapter} as one; [getattr(one, n) for n in one.places]"
     subprocess.run([sys.executable, "-c", program], check=True, timeout=120)
 
 

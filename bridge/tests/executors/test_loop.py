@@ -85,7 +85,7 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     def run(*work: tuple[Any, ...]) -> list[tuple[int, int, str, dict[int, Any]]]:
         fake = Fake(list(work))
         monkeypatch.setitem(sys.modules, "_isthmus", fake)
-        module = importlib.import_module("isthmus_bridge.executor")
+        module = importlib.import_module("isthmus_bridge.executors.main_loop")
         # An earlier test may have imported them.
         for name, loaded in sys.modules.copy().items():
             if name.startswith("isthmus_bridge.") and "_isthmus" in vars(loaded):

@@ -417,7 +417,7 @@ def test_marks_need_no_import_of_the_module_that_pickles_name() -> None:
         "import sys, weakref\n"
         "from isthmus_bridge.pickles.marks import mark\n"
         "assert mark(weakref.ref(int)) == mark(weakref.ref(int)) != mark(weakref.ref(str))\n"
-        "assert 'isthmus_bridge.by_value' not in sys.modules\n"
+        "assert 'isthmus_bridge.pickles.by_value' not in sys.modules\n"
     )
     subprocess.run([sys.executable, "-c", code], check=True)
 

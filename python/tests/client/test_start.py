@@ -11,9 +11,9 @@ from pathlib import Path
 #: They take long to import, and a cluster can start without them.
 FOR_A_SESSION = [
     "isthmus._session.threads.engine",
-    "isthmus._engines.dask",
+    "isthmus._engines.dask.run",
     "isthmus._tasks.maps",
-    "isthmus._submitter",
+    "isthmus._tasks.submitter",
 ]
 FOR_FEATURES = ["asyncio", "difflib", "html", "isthmus._services"]
 

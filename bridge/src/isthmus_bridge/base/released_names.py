@@ -132,7 +132,7 @@ class _Finder:
 
     def exec_module(self, module: ModuleType) -> None:
         # The import system has replaced the spec, by which the module resolves its relative imports.
-        if module.__spec__ is not None and module.__spec__.loader is self:
+        if module.__spec__ is not None and module.__spec__.name in MOVED:
             module.__spec__ = module.__spec__.loader_state
 
     def get_code(self, name: str) -> CodeType:

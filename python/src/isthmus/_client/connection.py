@@ -19,12 +19,12 @@ import cloudpickle
 from .._base import current, limits
 from .._base.folder import FolderWatch
 from .._engines.dask import asks_for_native_workers
-from .._engines.dask import run as _run  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
+from .._engines.dask import run as _run  # noqa: F401 - loaded now, so that no fork interrupts its import
 from .._session.future_owner import debugging
 from .._session.link.outage import Timeout
 from .._session.link.output import Forwarder, can_debug, is_watched
 from .._session.threads.engine import Engine
-from .._tasks.maps import feed as _feed  # noqa: F401 - unused: loaded now, so that no fork interrupts its import
+from .._tasks.maps import feed as _feed  # noqa: F401 - loaded now, so that no fork interrupts its import
 from .._tasks.owner import engine_of
 from .._tasks.shipping.shipment import Shipment
 from .._tasks.shipping.stale import StaleWatch

@@ -7,10 +7,11 @@ from collections.abc import Iterable
 from typing import Any
 
 
-def futures_of(given: Iterable[Any]) -> Iterable[Any]:
+def futures_of(given: Any) -> Iterable[Any]:
     """These futures, and those of the collections among them. It may also be one collection."""
     if "dask" not in sys.modules:
-        return given
+        futures: Iterable[Any] = given
+        return futures
     from ..._engines.dask import persisted
 
     return persisted.futures_of(given)
