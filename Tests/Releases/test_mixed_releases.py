@@ -6,9 +6,11 @@
 from __future__ import annotations
 
 import contextlib
+import importlib
 import json
 import re
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -24,6 +26,8 @@ from mixed_kit import (
     start_scheduler,
     start_worker,
 )
+
+import isthmus
 
 #: These pass values from one worker to another.
 STEPS = [
@@ -177,3 +181,31 @@ def test_each_name_that_a_pickle_can_contain_arrives_as_itself(client, one: str,
     # The client imports modules that are meant for executors, so it serves no further test.
     with contextlib.closing(client(one, other)) as program:
         assert program.run("names_that_differ", other, other, *names) == {}
+
+
+def nested_version(installations, *, worker: str, installed: str) -> str:
+    """What a subtask sees as `isthmus`, if the Python of the tasks has another release than their worker."""
+
+    def version() -> str:
+        return importlib.import_module("isthmus").__version__
+
+    def outer() -> str:
+        return importlib.import_module("isthmus").get_client().submit(version).result()
+
+    with temporary_cluster() as cluster:
+        start_scheduler(cluster, TODAY)
+        bridge = installations[worker].environment()["ISTHMUS_BRIDGE"]
+        cluster.environment = installations[installed].environment() | {"ISTHMUS_BRIDGE": bridge}
+        arguments = ("worker", "--connect", cluster.address, "--slots", "1", "--python", sys.executable)
+        cluster.start("worker", *arguments, binary=installations[worker].binary)
+        with isthmus.Client(cluster.address) as own:
+            return own.submit(outer).result(DEADLINE_SECONDS)
+
+
+def test_tasks_get_the_client_of_their_worker_if_their_python_has_an_older_one(installations) -> None:
+    assert nested_version(installations, worker="new", installed="old") == isthmus.__version__
+
+
+def test_a_task_learns_that_its_worker_is_older_than_the_client_of_its_python(installations) -> None:
+    with pytest.raises(ImportError, match="upgrade the worker"):
+        nested_version(installations, worker="old", installed="new")
