@@ -24,7 +24,6 @@ from ._tasks.batches import Batch
 from ._tasks.memory import StoreMemory
 from ._tasks.progress import progress
 from ._tasks.running_task import RunningTask, get_devices, get_task
-from ._tasks.shipping.report import RestartReport
 from ._tasks.signatures.calls import as_completed, wait
 from ._tasks.task import Node, TaskFunction, task
 from ._values.outcomes import Outcome, Output
@@ -98,6 +97,7 @@ if TYPE_CHECKING:
     from ._services.streams.stream import Stream
     from ._services.topics import Subscription, Topic
     from ._tasks.completion_async import as_completed_async, wait_async
+    from ._tasks.shipping.report import RestartReport
     from ._tasks.shipping.stale import StaleCodeWarning
     from ._tasks.shipping.written import fetch_files, fetch_files_async
     from ._values.command import Command, CommandFailed, CommandResult, command
@@ -258,6 +258,7 @@ _OF_PARTS = {
     "Command": "_values.command",
     "CommandFailed": "_values.command",
     "CommandResult": "_values.command",
+    "RestartReport": "_tasks.shipping.report",
     "StaleCodeWarning": "_tasks.shipping.stale",
     "Stream": "_services.streams.stream",
     "as_completed_async": "_tasks.completion_async",

@@ -25,7 +25,6 @@ from ._tasks import memory as _memory
 from ._tasks.completion import gather
 from ._tasks.shipping.files import Module
 from ._tasks.shipping.nested import tenant_at
-from ._tasks.shipping.report import RestartReport
 from ._tasks.shipping.shipment import shipment_of
 from ._transport.addresses import joined
 from ._transport.keys import read_keys
@@ -36,6 +35,7 @@ if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
     from ._client.connection import Connection
+    from ._tasks.shipping.report import RestartReport
     from .options import Options
 
 P = ParamSpec("P")

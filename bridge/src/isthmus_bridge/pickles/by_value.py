@@ -7,7 +7,6 @@ class attributes, `per_process`; for `lru_cache`, `caches`; for other objects, `
 
 from __future__ import annotations
 
-import hashlib
 import io
 import os
 import pickle
@@ -133,6 +132,8 @@ def _identity(wrapper: Any) -> bytes:
 
 def _new_stamp(wrapper: Any) -> caches.Stamp | None:
     """The stamp of an `lru_cache` function with all that it captures now. None if it cannot have one."""
+    import hashlib
+
     module, name = getattr(wrapper, "__module__", ""), getattr(wrapper, "__qualname__", "")
     owner: Any = sys.modules.get(module)
     *path, last = name.split(".")

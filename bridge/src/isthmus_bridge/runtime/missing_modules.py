@@ -5,14 +5,13 @@ from __future__ import annotations
 import sys
 
 from isthmus_bridge.base.advice import is_built
+from isthmus_bridge.runtime import program_modules
 
 __all__ = ["missing_module"]
 
 
 def missing_module(name: str | None) -> str:
     """What to do if an executor cannot import a module."""
-    from isthmus_bridge.runtime import program_modules
-
     return program_modules.explain(name) + _supplying()
 
 

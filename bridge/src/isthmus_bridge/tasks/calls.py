@@ -16,7 +16,6 @@ from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.pickles import caches, dependencies, namespaces, script_classes, sources
 from isthmus_bridge.pickles.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.pickles.namespaces import loading
-from isthmus_bridge.runtime.missing_modules import missing_module
 from isthmus_bridge.values import both_forms, layouts, neutral
 
 if TYPE_CHECKING:
@@ -71,6 +70,8 @@ def loading_failed(what: str, error: BaseException) -> str:
     words = f"{what} cannot be loaded by {_here()}: {type(error).__name__}: {error}"
     if not isinstance(error, ModuleNotFoundError):
         return words
+    from isthmus_bridge.runtime.missing_modules import missing_module
+
     return (
         f"{words}. {missing_module(error.name)} Or send its functions and classes by value: "
         "cloudpickle.register_pickle_by_value(module)"

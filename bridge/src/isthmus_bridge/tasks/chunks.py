@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
-from isthmus_bridge.tasks.errors import Failure, describe
+from isthmus_bridge.tasks.errors import FailedChunk, Failure, describe
 from isthmus_bridge.values import columns, neutral
 
 if TYPE_CHECKING:
@@ -36,20 +36,10 @@ if TYPE_CHECKING:
 
     Chunk = tuple[list[Any], Failure | None]
 
-__all__ = ["ATOMS", "FailedChunk", "run_chunk", "run_neutral_chunk"]
+__all__ = ["ATOMS", "run_chunk", "run_neutral_chunk"]
 
 ATOMS: Final = frozenset({type(None), bool, int, float, complex, str, bytes, range})
 """The built-in types whose values never change, and contain no others."""
-
-
-class FailedChunk(neutral.Packed):
-    """The neutral value of a chunk in which a call has raised an exception."""
-
-    __slots__ = ("failure",)
-
-    def __init__(self, data: bytes, failure: Failure) -> None:
-        super().__init__(data)
-        self.failure = failure
 
 
 class _Keeper:

@@ -17,9 +17,9 @@ from isthmus_bridge.base.limits import (
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import rebuilding
 from isthmus_bridge.pickles.pickling import dump_by_value
-from isthmus_bridge.runtime.missing_modules import missing_module
+from isthmus_bridge.values.neutral import Packed
 
-__all__ = ["Failure", "describe", "exception_name"]
+__all__ = ["FailedChunk", "Failure", "describe", "exception_name"]
 
 _RAISED_BY_CLASSES = (Exception, SystemExit, GeneratorExit)
 """Exceptions that methods of an exception's class may raise while it is described.
@@ -58,6 +58,16 @@ class Failure(NamedTuple):
     def __reduce__(self) -> tuple[Any, ...]:
         # Who unpickles it has the exception itself, and may be a release that knows no `attributes`.
         return Failure, self[:5]
+
+
+class FailedChunk(Packed):
+    """The neutral value of a chunk of `map` in which a call has raised an exception."""
+
+    __slots__ = ("failure",)
+
+    def __init__(self, data: bytes, failure: Failure) -> None:
+        super().__init__(data)
+        self.failure = failure
 
 
 def exception_name(error: BaseException) -> str:
@@ -125,6 +135,8 @@ def _traceback(error: BaseException) -> str:
         _cut_own_frames(told)
         text = "".join(told.format())
         if isinstance(error, ModuleNotFoundError) and told.stack:
+            from isthmus_bridge.runtime.missing_modules import missing_module
+
             text += f"{missing_module(error.name)}\n"
         return _cut(text)
     except _RAISED_BY_CLASSES as problem:

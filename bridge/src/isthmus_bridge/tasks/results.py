@@ -10,8 +10,7 @@ from isthmus_bridge.base.payload_limit import ADVICE, PAYLOAD_BYTES_MAX
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import large_bytes, pickling
 from isthmus_bridge.tasks.calls import NEUTRAL, PICKLE, RAW, FromSwift
-from isthmus_bridge.tasks.chunks import FailedChunk
-from isthmus_bridge.tasks.errors import Failure, describe
+from isthmus_bridge.tasks.errors import FailedChunk, Failure, describe
 from isthmus_bridge.values import both_forms, neutral
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ cannot come in the middle of their import; see `process_events.importing`.
 from __future__ import annotations
 
 import logging
-import secrets
+import os
 import sys
 import weakref
 from collections.abc import Callable
@@ -155,7 +155,8 @@ class Connection:
             hello["discard"] = True
         if not given.is_detached and can_debug():
             hello["debugging"] = True
-        engine = Engine(search_at(address, keys), secrets.randbits(64) | 1, hello, given.reconnect_timeout)
+        number = int.from_bytes(os.urandom(8), "little") | 1
+        engine = Engine(search_at(address, keys), number, hello, given.reconnect_timeout)
         if "debugging" in hello:
             engine.link.receiver.when_debugged = lambda record: engine.later(partial(_debug, engine, record))
         if given.renews:

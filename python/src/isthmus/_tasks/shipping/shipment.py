@@ -9,7 +9,6 @@ import pickle
 import threading
 import weakref
 from collections.abc import Mapping, Sequence
-from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.runtime.shipping import sessions
@@ -112,6 +111,8 @@ class Shipment:
 
     def for_enqueued(self) -> tuple[bytes, bytes]:
         """The same with its digest. It is made once for each restart, because each `enqueue` asks for it."""
+        from hashlib import blake2b
+
         with self._lock:
             if self._enqueued is None:
                 code = self.for_new_session().for_job(with_files=True)
