@@ -107,7 +107,10 @@ class GroupingBackend(Backend):
         self._value_bytes: dict[bytes, int] = {}
         """The size of the last value of each function that returned a large one."""
         self._limits: dict[tuple[int, bytes], str] = {}
-        """What functions needed and could not have here, by session and digest; see `engine_calls`."""
+        """What functions needed and could not have here, by session and digest.
+
+        See `runtime.engine_calls`.
+        """
         self._connection = 0
         """The number of times that the engine was connected."""
         self._recent = 1

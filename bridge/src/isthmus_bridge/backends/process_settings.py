@@ -1,7 +1,7 @@
 """Restores the settings of an engine's worker process after each call, as an executor does after a task.
 
 If calls share the process, restoring comes too late for those that ran at the same time. They all meet a
-limit; see `engine_calls`.
+limit; see `runtime.engine_calls`.
 """
 
 from __future__ import annotations

@@ -292,7 +292,7 @@ class _Run:
         state = _engine_state()
 
         def serve() -> None:
-            # Shared globals belong to a single thread; see `namespaces`.
+            # Shared globals belong to a single thread; see `pickles.namespaces`.
             loading.thread = threading.get_ident() if is_alone else 0
             if state is not None:
                 state[0].__dict__.update(state[1])

@@ -12,8 +12,8 @@ stores a mark of the value that the client sent last (see `marks`):
 - If the new value has the same mark, the client has not changed it, and the value in the executor stays.
 - If the mark differs, the client has changed or deleted the value, and this change is applied.
 
-If values of a function were replaced in the meantime, `calls.Functions` parks the function and restores the
-values before the next call. A function therefore always sees the values of its submission.
+If values of a function were replaced in the meantime, `tasks.calls.Functions` parks the function and restores
+the values before the next call. A function therefore always sees the values of its submission.
 
 Only functions in definitions and arguments of a session share a namespace. Values of other tasks, and
 everything that a client unpickles, have separate namespaces as usual.

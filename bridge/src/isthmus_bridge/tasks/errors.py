@@ -43,7 +43,7 @@ class Failure(NamedTuple):
     attributes: tuple[tuple[str, bytes | None], ...] = ()
     """See `values.exception_fields`."""
     lack: str = ""
-    """Unless it is empty, the scheduler may try another worker; see `lacks.lack`."""
+    """Unless it is empty, the scheduler may try another worker; see `missing_libraries.lack`."""
 
     def summary(self) -> dict[str, object]:
         """What the scheduler and clients in other languages learn, besides the traceback."""

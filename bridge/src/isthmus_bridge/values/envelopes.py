@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 __all__ = ["before", "end_of", "pack", "read", "unpack_rest"]
 
-#: As in `calls`, which imports this module.
+#: As in `tasks.calls`, which imports this module.
 PICKLE, NEUTRAL = 1, 2
 #: Marker, length and type of an extension of MessagePack; version; length of the fields.
 _HEAD: Final = struct.Struct(">BHBBH")

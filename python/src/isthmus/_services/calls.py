@@ -285,7 +285,7 @@ class Calls:
             self.catch_up()
         return not any(call.scope is scope for call in (*self._open.copy().values(), *self.unwanted))
 
-    # What the link and the engine call; see `_ledger.OpenCalls`.
+    # What the link and the engine call; see `_session.ledger.OpenCalls`.
 
     def take_replies(self, frame: bytes, offset: int, count: int) -> tuple[int, int]:
         """See `OpenCalls`."""

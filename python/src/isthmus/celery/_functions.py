@@ -17,7 +17,7 @@ from ..options import TaskOptions
 def call(
     engine: Engine, function: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: TaskOptions
 ) -> tuple[Any, TaskOptions]:
-    """See `functions.resolved`. `args` and `kwargs` are those of a `partial`."""
+    """See `ties.functions.resolved`. `args` and `kwargs` are those of a `partial`."""
     is_task = not isinstance(function, dict)
     is_plain = is_task and not args and not kwargs
     signature = function.s() if is_task else function

@@ -33,7 +33,7 @@ def is_graph(call: Any) -> bool:
 
 
 def compute(layers: list[Layer], keys: list[Any], held: Mapping[Any, Sequence[str]], form: str) -> Any:
-    """The "values" of the keys, the "value" of the only one, or their "outcomes" for `graphs.taken`.
+    """The "values" of the keys, the "value" of the only one, or their "outcomes" for `tasks.graphs.taken`.
 
     `held` has the origins of the values that Dask has already.
     """

@@ -22,7 +22,7 @@ def call(function: Any, args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
     try:
         return FunctionType(_LINE, sys.modules["__main__"].__dict__, None, None, cells)()
     except TypeError as error:
-        # `lacks` looks in the last frame for the function that has refused its arguments.
+        # `tasks.missing_libraries` looks in the last frame for the function that has refused its arguments.
         if (own := error.__traceback__) and own.tb_next:
             own.tb_next = own.tb_next.tb_next
         raise

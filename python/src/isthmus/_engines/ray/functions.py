@@ -30,7 +30,10 @@ _RETRIES_MAX: Final = 2**31 - 1
 def task(
     engine: Engine, remote: Any, args: tuple[Any, ...], kwargs: dict[str, Any], asked: TaskOptions
 ) -> tuple[Any, TaskOptions]:
-    """See `functions.resolved`. Where it cannot go to Ray, its options hold on the workers of Isthmus."""
+    """See `ties.functions.resolved`.
+
+    Where it cannot go to Ray, its options hold on the workers of Isthmus.
+    """
     remote, given = _opened(remote, "func_cls")
     body = Body(RAY.function_of(remote), *args, **kwargs)
     if given.get("num_gpus") and given.get("max_calls") == 1:
@@ -61,7 +64,7 @@ def task(
 def method(
     engine: Engine, remote: Any, args: tuple[Any, ...], kwargs: dict[str, Any], asked: TaskOptions
 ) -> tuple[Any, TaskOptions]:
-    """See `functions.resolved`."""
+    """See `ties.functions.resolved`."""
     if why := obstacle(engine, "ray", asked):
         raise ValueError(
             f"an actor of Ray can only be called from Ray, but {why}: call its method's remote()"
@@ -73,7 +76,7 @@ def method(
 def actor(
     remote: Any, args: tuple[Any, ...], kwargs: dict[str, Any], asked: TaskOptions
 ) -> tuple[Any, TaskOptions, dict[str, Any]]:
-    """See `functions.resolved_class`."""
+    """See `ties.functions.resolved_class`."""
     remote, given = _opened(remote, "actor_cls")
     kind = remote.__ray_metadata__.modified_class.__ray_actor_class__
     body = Body(kind, *args, **kwargs)

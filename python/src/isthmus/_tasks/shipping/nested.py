@@ -22,7 +22,7 @@ def tenant_at(address: str | None) -> Tenant | None:
 
 
 class _TaskClients:
-    """Exchanges the content of `_current.task_clients`."""
+    """Exchanges the content of `current.task_clients`."""
 
     def __init__(self) -> None:
         self._key: Hashable = None

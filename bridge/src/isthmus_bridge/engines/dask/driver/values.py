@@ -20,7 +20,7 @@ import cloudpickle
 ENGINE: Final = "ISTHMUS_DASK"
 """The variable that describes the engine, as JSON."""
 PRIVATE: Final[dict[str, str]] = {}
-"""Private names of Dask, which the driver takes from `adapters`."""
+"""Private names of Dask, which the driver takes from `private_names`."""
 libraries: Final[list[str]] = []
 """The folders of the modules that the servers have too."""
 servers: Final[list[str]] = []
