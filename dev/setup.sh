@@ -65,6 +65,7 @@ lacks_system_python() {
 }
 
 # libzmq and libsodium are used for TCP, libcrypto for large values and gossip, and zlib by gRPC.
+# The executables link libstdc++ statically, and the packages that Swift asks for do not bring that archive.
 # Swift fetches packages with git.
 find_missing() {
     missing=()
@@ -72,6 +73,7 @@ find_missing() {
     links sodium.h sodium || missing+=(libsodium)
     links openssl/evp.h crypto || missing+=(libcrypto)
     links zlib.h z || missing+=(zlib)
+    links stddef.h :libstdc++.a || missing+=(libstdc++)
     has git || missing+=(git)
     if ! has_venv && lacks_system_python; then missing+=(Python); fi
 }
@@ -83,12 +85,16 @@ packages_for() {
         apt-get:libsodium) echo libsodium-dev ;;
         apt-get:libcrypto) echo libssl-dev ;;
         apt-get:zlib) echo zlib1g-dev ;;
+        apt-get:libstdc++) echo g++ ;;
         apt-get:Python) printf '%s\n' python3-dev python3-venv ;;
         dnf:libzmq | zypper:libzmq) echo zeromq-devel ;;
         dnf:libsodium | zypper:libsodium) echo libsodium-devel ;;
         dnf:libcrypto) echo openssl-devel ;;
         zypper:libcrypto) echo libopenssl-devel ;;
         dnf:zlib | zypper:zlib) echo zlib-devel ;;
+        dnf:libstdc++) printf '%s\n' gcc-c++ libstdc++-static ;;
+        zypper:libstdc++) echo gcc-c++ ;;
+        pacman:libstdc++) echo gcc ;;
         dnf:Python | zypper:Python) echo python3-devel ;;
         *:libzmq) echo zeromq ;;
         *:libcrypto) echo openssl ;;
@@ -102,6 +108,8 @@ remedies() {
     for command in "apt-get install" "dnf install" "pacman -S" "zypper install"; do
         if has "${command% *}"; then echo "  as root: $command $(packages_for "${command% *}" | xargs)"; fi
     done
+    # The toolchain takes libstdc++ from the system's GCC.
+    [[ ${missing[*]} != *libstdc++* ]] || return 0
     echo "  with conda: conda install -c conda-forge $(packages_for conda | xargs)"
     # shellcheck disable=SC2016  # The user's shell expands them.
     echo '    export CPATH=$CONDA_PREFIX/include {LD_,}LIBRARY_PATH=$CONDA_PREFIX/lib'

@@ -139,6 +139,14 @@ def test_a_missing_library_is_named_with_its_command(machine: Machine, command: 
     assert not machine.venv.exists()
 
 
+def test_the_static_libstdcxx_is_asked_for_before_the_build(machine: Machine) -> None:
+    machine.program("apt-get", "exit 1")
+    machine.program("clang", 'case "$*" in *-l:libstdc++.a*) exit 1 ;; esac')
+    message = machine.setup(status=1)
+    assert "apt-get install g++\n" in message
+    assert "conda" not in message
+
+
 def test_no_password_is_asked_for_what_is_optional(machine: Machine) -> None:
     for name in ("sudo", "apt-get", "dpkg", "dpkg-deb"):
         machine.program(name, "exit 1")
