@@ -4,6 +4,8 @@ Stored pickles, the keys of cached results, Swift programs and peers of other re
 such a name still imports, and what its module defines is still pickled under it.
 """
 
+from __future__ import annotations
+
 import sys
 from importlib import import_module
 from importlib.machinery import ModuleSpec
