@@ -81,7 +81,7 @@ def test_repeated_data_is_sent_once(name: str) -> None:
 
 def test_an_array_above_the_size_limit_is_not_reduced(monkeypatch: pytest.MonkeyPatch) -> None:
     limit = 1 << 20
-    monkeypatch.setattr("isthmus_bridge.arrays.PAYLOAD_BYTES_MAX", limit)
+    monkeypatch.setattr("isthmus_bridge.pickles.arrays.PAYLOAD_BYTES_MAX", limit)
     # If the array were reduced, the sender would accept it, but it would be too large for other processes.
     huge = np.lib.stride_tricks.as_strided(SQUARE, (2, 300, 300), (0, 8000, 8))
     data, buffers = dump(huge)
