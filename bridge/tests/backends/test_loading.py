@@ -80,7 +80,7 @@ def test_a_new_ray_cluster_gets_a_token_before_ray_is_imported() -> None:
 def test_the_error_for_a_missing_engine_names_its_extra(
     kind: str, package: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.delitem(sys.modules, f"isthmus_bridge.backends.{kind}")
+    monkeypatch.delitem(sys.modules, f"isthmus_bridge.engines.{kind}.backend")
     for name in [name for name in sys.modules if name.partition(".")[0] == package]:
         monkeypatch.setitem(sys.modules, name, None)
     with pytest.raises(BackendError, match=re.escape(f"pip install 'isthmus[{kind}]'")):

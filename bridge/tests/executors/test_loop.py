@@ -196,7 +196,7 @@ def test_a_broken_initializer_breaks_its_session_until_it_is_forgotten(run: Any)
 
 
 def test_a_result_over_the_limit_names_it(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("isthmus_bridge.results.PAYLOAD_BYTES_MAX", 100_000)
+    monkeypatch.setattr("isthmus_bridge.tasks.results.PAYLOAD_BYTES_MAX", 100_000)
     for call in (
         plain(list, range(100_000)),
         plain(bytes, 200_000),
@@ -215,7 +215,7 @@ def test_a_result_over_the_limit_names_it(run: Any, monkeypatch: pytest.MonkeyPa
 
 
 def test_a_result_at_the_limit_is_sent(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("isthmus_bridge.results.PAYLOAD_BYTES_MAX", 100_000)
+    monkeypatch.setattr("isthmus_bridge.tasks.results.PAYLOAD_BYTES_MAX", 100_000)
     assert run(call_with_codec(3, bytes, 100_000))[0][0] == 0
 
 

@@ -235,7 +235,7 @@ struct Ordering: Sendable {
         ]).value(String.self, at: self.pythonPlace, options)
     }
 
-    /// An interpreter runs each call for `isthmus_bridge.objects`.
+    /// An interpreter runs each call for `isthmus_bridge.executors.objects`.
     @discardableResult
     func isTask<_Key: Swift.StringProtocol & Sendable>(
         tags: Swift.KeyValuePairs<_Key, String>? = nil,
