@@ -93,12 +93,14 @@ def _check_libraries(swift: str) -> None:
     if clang is None:
         return
     with tempfile.TemporaryDirectory() as folder:
-        command = [clang, "-x", "c", "-", "-lzmq", "-lsodium", "-lz", "-lcrypto", "-o", f"{folder}/program"]
+        libraries = ["-lzmq", "-lsodium", "-lz", "-lcrypto", "-l:libstdc++.a"]
+        command = [clang, "-x", "c", "-", *libraries, "-o", f"{folder}/program"]
         done = subprocess.run(command, input=_USES_LIBRARIES, capture_output=True, text=True, check=False)
     if done.returncode:
         raise BuildError(
-            f"{done.stderr}\nThe build needs libzmq, libsodium, zlib and libcrypto with their headers. "
-            "Install them, and run this command again:\n"
-            "  Debian, Ubuntu: apt-get install libzmq3-dev zlib1g-dev libssl-dev\n"
-            "  Fedora, RHEL with EPEL: dnf install zeromq-devel libsodium-devel zlib-devel openssl-devel"
+            f"{done.stderr}\nThe build needs libzmq, libsodium, zlib and libcrypto with their headers, "
+            "and the static libstdc++. Install them, and run this command again:\n"
+            "  Debian, Ubuntu: apt-get install libzmq3-dev zlib1g-dev libssl-dev g++\n"
+            "  Fedora, RHEL with EPEL: dnf install zeromq-devel libsodium-devel zlib-devel openssl-devel "
+            "libstdc++-static"
         )
