@@ -9,6 +9,7 @@ import importlib.util
 import re
 import sys
 import textwrap
+from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import NamedTuple
 
@@ -176,7 +177,8 @@ def exists(name: str) -> bool:
             return True
         path = Path(getattr(module, "__file__", None) or "")
     else:
-        spec = importlib.util.find_spec(top)
+        # Once kombu is imported, its entry in `sys.modules` has no spec.
+        spec = PathFinder.find_spec(top)
         path = Path(spec.origin if spec else "")
         while rest and path.name == "__init__.py":
             inner = [path.parent / rest[0] / "__init__.py", path.parent / f"{rest[0]}.py"]
