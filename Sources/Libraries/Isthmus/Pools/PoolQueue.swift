@@ -8,6 +8,9 @@ extension Limits {
     static let poolRecallDelay = Interval.milliseconds(20)
     /// The calls of other kinds that are passed over in search of a batch.
     static let batchSearchMax = 1_024
+    /// After a batch has waited for its actor, so many batches take turns. That spreads the programs that
+    /// share a pool over its actors.
+    static let batchesInTurn = 8
 }
 
 struct PoolQueue {
@@ -30,6 +33,9 @@ struct PoolQueue {
     var expected = ExpectedCalls()
     /// Equally busy actors take turns. Each process begins with another one.
     private var turn = Int.random(in: 0..<Limits.poolSizeMax)
+    /// The batches that still take turns. Others go to the actor that had the last one, unless another is
+    /// less busy, because its model is in the processor's caches.
+    private var batchesInTurn = 0
 
     init(concurrency: Int, serving: ServingOptions?) {
         (self.concurrency, self.serving) = (concurrency, serving)
@@ -105,10 +111,14 @@ struct PoolQueue {
         choose { $0.end != nil ? .max : 2 * $0.load + ($0.isReady ? 0 : 1) } ?? replicas[0]
     }
 
-    private mutating func choose(_ cost: (Replica) -> Int?) -> Replica? {
+    mutating func batchEnded(waited: Interval, ran: Interval) {
+        batchesInTurn = waited + waited > ran ? Limits.batchesInTurn : max(batchesInTurn - 1, 0)
+    }
+
+    private mutating func choose(keepingTurn: Bool = false, _ cost: (Replica) -> Int?) -> Replica? {
         var best: (place: Int, cost: Int)?
-        for step in 1...replicas.count where best?.cost != 0 {
-            let place = (turn + step) % replicas.count
+        for step in replicas.indices where best?.cost != 0 {
+            let place = (turn + step + (keepingTurn ? 0 : 1)) % replicas.count
             guard replicas[place].role == .member, let cost = cost(replicas[place]) else { continue }
             if best.map({ cost < $0.cost }) ?? true { best = (place, cost) }
         }
@@ -124,7 +134,8 @@ struct PoolQueue {
         }
         let mayGoAhead = serving?.maximumWaiting == nil && first.kind.batchSize == nil && !first.isStream
         let hasBacklog = queuedCount >= Limits.poolBacklogMin * replicas.count
-        let free = choose { [concurrency] replica in
+        let keepsTurn = first.kind.batchSize != nil && batchesInTurn == 0
+        let free = choose(keepingTurn: keepsTurn) { [concurrency] replica in
             let ahead = mayGoAhead ? replica.callsAhead(of: first.kind, hasBacklog: hasBacklog) : 0
             return replica.isReady && replica.load < concurrency + ahead ? replica.load : nil
         }

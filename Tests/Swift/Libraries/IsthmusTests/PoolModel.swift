@@ -43,6 +43,9 @@ final class PoolModel: Sendable {
                     plus = plus or [0] * len(numbers)
                     return [object() if n == -4 else 2 * n + more for n, more in zip(numbers, plus)]
                 def scaled(self, numbers, factor): return [factor * n for n in numbers]
+                def compute(self, steps):
+                    sum(range(steps[0]))
+                    return [os.getpid()] * len(steps)
                 def slowly(self, numbers):
                     self.note("batches", len(numbers))
                     self.hold("open")
