@@ -83,6 +83,12 @@ class Listing:
     def __reduce__(self) -> tuple[Any, ...]:
         return Listing, (self.function,)
 
+    def __str__(self) -> str:
+        """Errors name what the user has called."""
+        if self.function is evaluate:
+            return "a task of the graph"
+        return str(getattr(self.function, "__qualname__", self.function))
+
 
 def evaluate(call: Call) -> Any:
     """Evaluate the nested calls from left to right, then call the function."""

@@ -322,6 +322,10 @@ def test_errors_name_the_function_of_a_node(cluster: Client) -> None:
     words = r"cannot pickle '_thread.lock' object \[argument 1 of inc: _thread.lock\]"
     with pytest.raises(TypeError, match=words):
         cluster.get({"a": (inc, threading.Lock())}, "a")
+    with pytest.raises(TypeError, match=r"^Event returned threading.Event, which cannot be pickled"):
+        cluster.get({"a": (threading.Event,)}, "a")
+    with pytest.raises(TypeError, match=r"^a task of the graph returned list, which cannot be pickled"):
+        cluster.get({"a": (list, [(threading.Event,)])}, "a")
 
 
 def test_a_result_may_have_more_than_a_thousand_large_parts(cluster: Client) -> None:
