@@ -51,6 +51,7 @@ extension PoolDispatcher {
                     .outcome($0)
                 }
             } catch {
+                // A second failure is the one that was just caught, which the callers get.
                 isUnreadable = (try? outcome.neutralValue(of: task.handle.entry)) == nil
                 ends = task.calls.map { _ in
                     .outcome(outcome.failing(error.taskFailure?.detail ?? "\(error)"))
@@ -174,6 +175,7 @@ extension ReceivedOutcome {
         guard head.reason == .dependencyFailed,
             let part = parts.first(where: { $0.kind == .exceptionSummary })
         else { return nil }
+        // Without a readable summary, the call fails with its outcome, and is not sent to another actor.
         return (try? NeutralValue(viewing: part.bytes))?["task"]?.string
     }
 

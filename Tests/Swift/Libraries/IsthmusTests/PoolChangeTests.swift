@@ -15,7 +15,7 @@ import Testing
         let pool = try await model.pool()
         let options = TaskOptions(timeout: timesOut ? .milliseconds(500) : nil)
         let call = try await pool.call("compiled", as: NoValue.self, options: options)
-        try await eventually("the call runs") { model.has("pipe") }
+        try await model.awaitCompiledCode()
         if !timesOut { call.cancel() }
         #expect(try await call.outcome.status == (timesOut ? .timedOut : .cancelled))
         var free: Set<Int> = []
@@ -23,7 +23,7 @@ import Testing
         // For longer than the grace of an ordinary task.
         while ContinuousClock.now - began < .seconds(1.2) { free.insert(try await pool.call("pid").value) }
         #expect(free.count == 1 && pool.status.ready == 1)
-        try model.endCompiledCode()
+        try await model.endCompiledCode()
         try await pool.ready()
         var all: Set<Int> = []
         for actor in pool.actors { all.insert(try await actor.call("pid").value) }
@@ -48,7 +48,7 @@ import Testing
         let actor = try await SharedCluster.client.actor(PoolModel.constructor, model.folder)
         let call = try await actor.call(
             "compiled", as: NoValue.self, options: .init(grace: .milliseconds(100)))
-        try await eventually("the call runs") { model.has("pipe") }
+        try await model.awaitCompiledCode()
         call.cancel()
         #expect(try await call.outcome.detail.contains("was killed"))
         try await eventually("the actor has ended") { try await actor.status() == nil }
@@ -59,11 +59,11 @@ import Testing
         let actor = try await client.actor(PoolModel.constructor, model.folder)
         let visitor = try await Client(connecting: client.address)
         try await actor.using(visitor).call("compiled", as: NoValue.self)
-        try await eventually("the call runs") { model.has("pipe") }
+        try await model.awaitCompiledCode()
         await visitor.close()
         let next = try await actor.call("pid", as: Int.self, options: TaskOptions(deadline: .seconds(1.5)))
         #expect(try await next.outcome.error?.code == .deadlineExceeded)
-        try model.endCompiledCode()
+        try await model.endCompiledCode()
         #expect(try await [actor.call("pid").value] == model.numbers("starts"))
         try await actor.close()
     }

@@ -28,9 +28,13 @@ final class PoolModel: Sendable {
                     return self.version
                 def compiled(self):
                     os.mkfifo(f"{self.folder}/pipe")
+                    pipe, size = os.open(f"{self.folder}/pipe", os.O_RDWR), 2 << 20
                     signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-                    ctypes.PyDLL(None).open(f"{self.folder}/pipe".encode(), os.O_RDONLY)
-                    signal.pthread_sigmask(signal.SIG_SETMASK, [])
+                    try:
+                        ctypes.PyDLL(None).write(pipe, bytes(size), size)
+                    finally:
+                        os.close(pipe)
+                        signal.pthread_sigmask(signal.SIG_SETMASK, [])
                 def tokens(self, gate):
                     yield os.getpid()
                     self.hold(gate)
@@ -102,9 +106,22 @@ final class PoolModel: Sendable {
     }
 
     /// Lets `compiled` return.
-    func endCompiledCode() throws {
-        let pipe = unsafe open("\(folder)/pipe", O_WRONLY)
-        close(pipe)
-        try remove("pipe")
+    func endCompiledCode() async throws {
+        try await eventually("all is written") { readPipe(atMost: 1 << 20) == 0 }
+    }
+
+    /// Waits until `compiled` writes more than its pipe holds. After a sign from Python code, a cancellation
+    /// could still interrupt the method before it gets there.
+    func awaitCompiledCode() async throws {
+        try await eventually("the call is in compiled code") { readPipe(atMost: 1) == 1 }
+    }
+
+    /// It never blocks, because the time limit of a test could not end that.
+    private func readPipe(atMost count: Int) -> Int {
+        let pipe = unsafe open("\(folder)/pipe", O_RDONLY | O_NONBLOCK)
+        guard pipe >= 0 else { return -1 }
+        defer { close(pipe) }
+        var bytes = [UInt8](repeating: 0, count: count)
+        return unsafe read(pipe, &bytes, count)
     }
 }
