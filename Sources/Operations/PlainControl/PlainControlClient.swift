@@ -47,6 +47,7 @@ package struct PlainControlClient: Sendable {
         let response: [UInt8]?
         do {
             let socket = LineSocket(try FileDescriptor.connected(toUnixSocket: path))
+            // A connected Unix socket always names its peer, so only the comparison of the users can fail.
             guard (try? socket.descriptor.requireOwnUser()) != nil else {
                 throw ControlError.failed("it belongs to another user; run the command as that user")
             }

@@ -44,6 +44,7 @@ package final class PlainControlService: Service {
                 } catch is CancellationError {
                 } catch {
                     logger.warning("a command cannot be accepted", metadata: ["why": "\(error)"])
+                    // The sleep only throws when this is cancelled, which ends the loop.
                     try? await Task.sleep(for: Limits.plainAcceptPause)
                 }
             }
@@ -93,10 +94,12 @@ package final class PlainControlService: Service {
         let guest = try await cluster.guest()
         let first = await withTaskGroup(of: ServiceReply?.self) { tasks in
             tasks.addTask {
+                // This fails if the scheduler has just stopped leading, and is reported as no answer below.
                 guard (try? await guest.send(call)) != nil else { return nil }
                 return await guest.replies.first { _ in true }
             }
             tasks.addTask {
+                // The sleep only throws when the reply has come first, or the server stops.
                 try? await Task.sleep(for: .nanoseconds(Limits.controlCallTimeout.nanoseconds))
                 return nil
             }
