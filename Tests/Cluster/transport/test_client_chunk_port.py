@@ -27,6 +27,7 @@ from kit.proxy import Proxy
 from kit.stores import MEBIBYTE, block, number_of, on, stores, wait_for, wait_until_empty
 
 import isthmus
+from isthmus._base import limits
 from isthmus._protocol.chunk_window import ChunkWindow
 from isthmus._protocol.transfer_records import PROBE
 from isthmus._session.link.transfers import Transfers
@@ -151,6 +152,56 @@ def test_a_client_without_the_library_says_so_and_goes_on(client, port, caplog, 
     with contextlib.closing(Relay(port)):
         send(client)
         eventually(lambda: "cryptography" in caplog.text, "the client warns")
+
+
+def transfer_threads():
+    return {thread for thread in threading.enumerate() if thread.name == "isthmus transfer"}
+
+
+def test_closing_ends_a_transfer_whose_port_is_silent(client, port, monkeypatch):
+    monkeypatch.setattr(limits, "CHUNK_SILENCE_SECONDS", 600)
+    others = transfer_threads()
+    with socket.create_server((DETOUR, port)) as listener:
+        fetch(client)
+        with listener.accept()[0] as probe:
+            assert probe.recv(1)
+            client.shutdown()
+            assert transfer_threads() <= others
+
+
+#: The library is still being imported, by the thread of a probe, when the program takes its last step.
+SLOW_IMPORT = """
+import os, sys, threading, isthmus
+
+has_begun, is_over = threading.Event(), threading.Event()
+
+class Finder:
+    def find_spec(self, name, *_):
+        if name == "cryptography":
+            has_begun.set()
+            is_over.wait(1)
+
+with isthmus.Client(sys.argv[1], keys=sys.argv[2]) as client:
+    sys.meta_path.insert(0, Finder())
+    future = client.submit(os.urandom, 32 << 20)
+    future.add_done_callback(id)
+    assert has_begun.wait(60)
+    if sys.argv[3] == "fork":
+        if not (child := os.fork()):
+            os._exit(not hasattr(sys.modules["isthmus._transport.sealed"], "SealedLine"))
+        assert os.waitpid(child, 0)[1] == 0
+    future.result(60)
+assert hasattr(sys.modules["isthmus._transport.sealed"], "SealedLine")
+is_over.set()
+"""
+
+
+@pytest.mark.parametrize("step", ["exit", "fork"])
+def test_a_program_neither_exits_nor_forks_while_a_transfer_imports_the_library(detour, port, step):
+    with contextlib.closing(Relay(port)):
+        command = [sys.executable, "-c", SLOW_IMPORT, *map(str, detour), step]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stderr
 
 
 @pytest.mark.parametrize(

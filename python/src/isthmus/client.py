@@ -10,9 +10,10 @@ from ._base import import_guard as _import_guard
 from ._base.current import offer
 from ._base.durations import Duration
 from ._base.hyperlink import html_table
+from ._base.locks import importing as _importing
 from ._base.threaded import awaitable, request
 from ._client import arguments as _arguments
-from ._client import process_events as _process_events
+from ._client import process_events as _process_events  # noqa: F401 - it registers for exits and forks
 from ._client.arguments import Durability
 from ._client.embedded import Cluster, during_start
 from ._client.hosted import check_host
@@ -160,7 +161,7 @@ class Client(ClosableView):
             _import_guard.check("starts a cluster")
             cluster = Cluster(slots, python, swift, backends, autoscale, dashboard, on)
         # The engine takes long to import, so that is done while the cluster starts.
-        with during_start(cluster), _process_events.importing:
+        with during_start(cluster), _importing:
             from ._client.connection import Connection, Settings
         if cluster is not None:
             address, folder = cluster.address, cluster.folder

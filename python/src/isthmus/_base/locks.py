@@ -45,3 +45,6 @@ _IS_NEEDED: Final = sys.version_info >= (3, 14)
 
 reentrant_lock: Final[Callable[[], Any]] = _Reentrant if _IS_NEEDED else threading.RLock
 plain_lock: Final[Callable[[], Any]] = _Plain if _IS_NEEDED else threading.Lock
+
+#: Held while a client imports its engine or its cipher. A child that was forked meanwhile could never do so.
+importing: Final = reentrant_lock()

@@ -1,7 +1,7 @@
 """What a client and its views share: a session with a cluster, and the sessions that follow it.
 
 The first client imports this while its cluster starts. It brings graphs and maps along, so that a fork
-cannot come in the middle of their import; see `process_events.importing`.
+cannot come in the middle of their import; see `locks.importing`.
 """
 
 from __future__ import annotations

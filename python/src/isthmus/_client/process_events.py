@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from isthmus_bridge.base import client_features
 
 from .._base.interrupts import is_interactive
-from .._base.locks import reentrant_lock
+from .._base.locks import importing, reentrant_lock
 from .._session.task_table import reset_outcome_lock
 
 if TYPE_CHECKING:
@@ -21,8 +21,6 @@ if TYPE_CHECKING:
 live: weakref.WeakSet[Engine] = weakref.WeakSet()
 #: Held while a forked child opens a session of its own, so that its threads open only one.
 leaving: Final = reentrant_lock()
-#: Held while the first client imports the engine. A child that was forked meanwhile could never import it.
-importing: Final = reentrant_lock()
 
 
 def _has_own_threads() -> bool:

@@ -171,6 +171,7 @@ class Link:
         self.session.close_requested()
         self._act()
         self.channel.close()
+        self.receiver.transfers.stop_threads()
 
     def _turn(self) -> float:  # noqa: PLR0912 - each step is skipped without a call
         # However fast short messages arrive, every second turn does everything.

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
+import os
 import socket
 import threading
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
 from ..._base import limits
+from ..._base.locks import importing, plain_lock
 from ..._protocol.transfer_records import Ticket
 
 if TYPE_CHECKING:
@@ -32,6 +35,11 @@ class TicketRun:
         self.failure: str | None = None
         #: Set by the link when the value is not needed any more.
         self.is_dropped = False
+        #: Set while the thread may be in `cryptography`. The lock keeps it open while another thread uses it.
+        self._connection: socket.socket | None = None
+        self._lock = plain_lock()
+        self._thread: threading.Thread | None = None
+        self._pid = os.getpid()
 
     def start(self) -> None:
         """Start the thread, which calls `wake` at its end."""
@@ -40,6 +48,25 @@ class TicketRun:
         except RuntimeError as error:
             # Python 3.12 starts no thread while the program exits.
             self._run(refusal=str(error))
+
+    def stop(self) -> None:
+        """Return when the thread has left `cryptography` for good.
+
+        At its exit, Python ends daemon threads by unwinding their stacks. Rust code among them aborts the
+        process then (PyO3/pyo3#4874). A thread that is still connecting is not waited for.
+        """
+        if self._pid != os.getpid():
+            # The connection belongs to the parent of this process.
+            return
+        with self._lock:
+            self.is_dropped = True
+            if self._connection is None:
+                return
+            # The peer may have reset the connection already.
+            with contextlib.suppress(OSError):
+                self._connection.shutdown(socket.SHUT_RDWR)
+        assert self._thread is not None
+        self._thread.join(limits.STOP_SECONDS)
 
     def _run(self, refusal: str = "") -> None:
         try:
@@ -63,10 +90,22 @@ class TicketRun:
     def _transfer(self, work: Callable[[SealedLine], Iterable[int]]) -> None:
         address = self.ticket.host.strip("[]"), self.ticket.port
         with socket.create_connection(address, limits.CHUNK_SILENCE_SECONDS) as connection:
-            # A client that never gets this far does not pay for the import of `cryptography`.
-            from ..._transport.sealed import SealedLine
-
-            for size in work(SealedLine(connection, self.ticket)):
-                self.moved_bytes += size
+            with self._lock:
                 if self.is_dropped:
                     return
+                self._connection, self._thread = connection, threading.current_thread()
+            try:
+                self._move(work, connection)
+            finally:
+                with self._lock:
+                    self._connection = None
+
+    def _move(self, work: Callable[[SealedLine], Iterable[int]], connection: socket.socket) -> None:
+        # A client that never gets this far does not pay for the import of `cryptography`.
+        with importing:
+            from ..._transport.sealed import SealedLine
+
+        for size in work(SealedLine(connection, self.ticket)):
+            self.moved_bytes += size
+            if self.is_dropped:
+                return

@@ -9,6 +9,7 @@ With a ticket, the rest of a value takes the chunk port of a store instead; see 
 
 from __future__ import annotations
 
+import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
@@ -59,6 +60,8 @@ class Transfers:
         self._uploads, self._search = ledger.uploads, search
         #: The tickets that are not answered yet, by their numbers.
         self.runs: dict[int, TicketRun] = {}
+        #: Also those that were dropped, for as long as their threads run.
+        self._started: weakref.WeakSet[TicketRun] = weakref.WeakSet()
         #: The number of the last ticket of each purpose, since none may be used twice.
         self._last_tickets: dict[int, int] = {}
         #: Lets the link have a turn. It is called from the threads of tickets.
@@ -92,6 +95,7 @@ class Transfers:
         if ticket.number > self._last_tickets.get(ticket.purpose, 0):
             host = ticket.host or self._search.channel.address.removeprefix("tcp://").rpartition(":")[0]
             run = TicketRun(ticket._replace(host=host), self._work_for(ticket), self.wake)
+            self._started.add(run)
             # No calls in this line; see `interrupts`.
             self.runs[ticket.number], self._last_tickets[ticket.purpose] = run, ticket.number
         if ticket.number in self.runs:
@@ -154,6 +158,11 @@ class Transfers:
         """These values are in their futures now."""
         for sequence in sequences:
             self._downloads.pop(sequence, None)
+
+    def stop_threads(self) -> None:
+        """The client closes, and its program may exit next."""
+        for run in list(self._started):
+            run.stop()
 
     def clear(self) -> None:
         """Drop everything, because the link has ended."""
