@@ -19,7 +19,7 @@ final class DirectCalls: @unchecked Sendable {
 
     fileprivate init(_ listener: DirectListener) { self.listener = listener }
 
-    var announceAt: Instant? { unannounced.map { $0.call.started + Limits.directCallTimeMax } }
+    var announceAt: Instant? { unannounced.map { $0.call.started + $0.caller.limits.time } }
 }
 
 extension ExecutorChannel {
@@ -133,9 +133,9 @@ extension ExecutorChannel {
 
     /// Sends the outcome of a direct call to its caller. Returns false if it has to go to the worker.
     /// - Parameter writeBody: writes what follows the head, and returns false if that is too large.
-    @inline(__always) func answerDirectly(_ head: OutcomeHead, _ writeBody: (inout ByteWriter) -> Bool)
-        -> Bool
-    {
+    @inline(__always) func answerDirectly(
+        _ head: OutcomeHead, _ writeBody: (inout ByteWriter, DirectLimits) -> Bool
+    ) -> Bool {
         guard activity.isHosting.load(ordering: .relaxed) else { return false }
         return state.withLock { state in
             guard let direct = state.direct, let (call, caller) = direct.unannounced,
@@ -146,9 +146,9 @@ extension ExecutorChannel {
             direct.writer.removeAll()
             let body = direct.writer.beginRecord(.workerFinished)
             direct.writer.outcomeHead(head)
-            let isPlain = head.status == .value && writeBody(&direct.writer)
+            let isPlain = head.status == .value && writeBody(&direct.writer, caller.limits)
             direct.writer.endRecord(body)
-            guard isPlain, direct.writer.count <= Limits.directMessageBytesMax,
+            guard isPlain, direct.writer.count <= caller.limits.messageBytes,
                 caller.socket.send(direct.writer.bytes)
             else {
                 announceDirectCall(&state)
@@ -165,17 +165,19 @@ extension ExecutorChannel {
     @unsafe func answerDirectly(
         _ head: OutcomeHead, detail: String, borrowed: [BorrowedPart], owned: [TaskOutcome.Part]
     ) -> Bool {
-        answerDirectly(head) { writer in
+        answerDirectly(head) { writer, limits in
             writer.text(detail)
             for index in unsafe borrowed.indices {
                 let part = unsafe borrowed[index]
-                guard unsafe part.attachments == 0 else { return false }
+                guard unsafe part.buffers.isEmpty, unsafe part.main.count < limits.payloadBytes else {
+                    return false
+                }
                 unsafe writer.outcomePartHead(part.kind, cpu: head.cpu)
                 unsafe writer.payloadHeader(part.codec, .inline, count: part.main.count)
                 unsafe writer.raw(part.main.bytes)
             }
             for part in owned {
-                guard part.bytes.count < Limits.inlineBytesMax else { return false }
+                guard part.bytes.count < limits.payloadBytes else { return false }
                 writer.outcomePartHead(part.kind, cpu: head.cpu)
                 writer.inlinePayload(part.codec, part.bytes)
             }

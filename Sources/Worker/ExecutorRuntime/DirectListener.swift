@@ -12,6 +12,8 @@ final class DirectListener: @unchecked Sendable {
         /// Nil until it has shown the key.
         fileprivate(set) var session: SessionID?
         fileprivate var lastSequence: UInt64 = 0
+        /// Those of its last call.
+        fileprivate(set) var limits = DirectLimits.call
 
         fileprivate init(_ socket: PacketSocket) { self.socket = socket }
     }
@@ -36,7 +38,7 @@ final class DirectListener: @unchecked Sendable {
     private var poller: Poller
     private var permit: Connection?
     private var connections: [Connection?] = []
-    private var buffer = [UInt8](repeating: 0, count: Limits.directMessageBytesMax)
+    private var buffer = [UInt8](repeating: 0, count: Limits.directBatchMessageBytesMax)
 
     /// - Parameter worker: its socket, so that the runner waits for all input with one system call.
     init(host: AttemptID, worker: Int32) throws(PosixError) {
@@ -178,6 +180,7 @@ final class DirectListener: @unchecked Sendable {
             call.dependencies.isEmpty
         else { return nil }
         connection.lastSequence = call.attempt.task.sequence
+        connection.limits = DirectLimits(code: buffer[1])
         return call
     }
 

@@ -185,7 +185,7 @@ extension ExecutorChannel {
         var (head, inBatch) = endRunning(.value, .none, now)
         keep(bytes, codec, of: head.attempt)
         head.parts = 1
-        let isAnswered = answerDirectly(head) { writer in
+        let isAnswered = answerDirectly(head) { writer, _ in
             writer.outcomePartHead(.value, cpu: head.cpu)
             writer.payloadHeader(codec, .inline, count: bytes.byteCount)
             writer.raw(bytes)

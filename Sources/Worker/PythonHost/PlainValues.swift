@@ -20,7 +20,7 @@ enum PlainValues {
     private static let unpack: cpython_call = { _, object in
         unsafe Interpreter.entered { python throws(PythonError) in
             let data = try unsafe PyBytes(object!, python)
-            guard data.count < Limits.inlineBytesMax,
+            guard data.count < Limits.directBatchBytesMax,
                 let value = try? NeutralValue(decoding: unsafe data.bytes.bytes), isPlain(value, depth: 0)
             else { return try python.none() }
             return try make(value, python)
@@ -29,7 +29,7 @@ enum PlainValues {
 
     private static let pack: cpython_call = { _, object in
         unsafe Interpreter.entered { python throws(PythonError) in
-            var room = Limits.inlineBytesMax
+            var room = Limits.directBatchBytesMax
             guard let bytes = try? unsafe read(object!, depth: 0, room: &room)?.encoded() else {
                 PyErr_Clear()
                 return try python.none()

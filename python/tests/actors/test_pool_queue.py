@@ -150,3 +150,25 @@ def test_calls_reach_an_ended_member_only_if_all_have_ended():
     assert queue.dispatch(0) == []
     queue.members[1].state = ENDED
     assert len(queue.dispatch(0)) == 3
+
+
+def share_alone(queue, kind, seconds_of):
+    """Serves two callers in a loop. Returns the share of the last batches that had one call."""
+    sizes = []
+    for _ in range(600):
+        add(queue, kind, 2 - len(queue.waiting))
+        (flight,) = queue.dispatch(0)
+        sizes.append(len(flight.calls))
+        queue.ended(flight, 0, seconds_of[sizes[-1]])
+    return sizes[-200:].count(1) / 200
+
+
+def test_calls_go_alone_for_as_long_as_a_small_batch_is_slower():
+    queue, kind = pool(1), Kind(2)
+    assert share_alone(queue, kind, {1: 1, 2: 1.9}) < 0.03
+    assert share_alone(queue, kind, {1: 1, 2: 2.5}) > 0.97
+    assert share_alone(queue, kind, {1: 1, 2: 1}) < 0.03
+
+
+def test_calls_of_a_pool_that_waits_for_batches_never_go_alone():
+    assert share_alone(pool(1, batch_wait=1), Kind(2), {1: 1, 2: 9}) == 0

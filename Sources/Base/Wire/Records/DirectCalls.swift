@@ -15,12 +15,33 @@ extension Limits {
     package static let directConnectPause = Interval.milliseconds(100)
     /// An inline payload with its headers.
     package static let directMessageBytesMax = inlineBytesMax + 1_024
+    /// The arguments or the value of a pool's batch. With its headers, it fits Linux's usual socket buffer.
+    package static let directBatchBytesMax = 192 << 10
+    package static let directBatchMessageBytesMax = directBatchBytesMax + 1_024
+    /// A pool takes back a call whose start it has not heard of within 20 ms.
+    package static let directBatchTimeMax = Interval.milliseconds(15)
     /// Of an executor, a client or the scheduler: a quarter of the usual limit of descriptors.
     package static let directConnectionsMax = 256
     /// The pairs of function and options that a client remembers for one actor.
     package static let directOffersKeptMax = 256
     /// The end of an executor's journal, which holds the record of a call that is not announced.
     package static let directJournalBytes = 128
+}
+
+/// How large and how long a direct call may be.
+package enum DirectLimits: UInt8, Sendable {
+    case call = 0
+    /// For the batch of a pool, if client, scheduler and executor all know these limits.
+    case batch = 1
+
+    /// An unknown code is of a later release, whose limits include these.
+    package init(code: UInt8) { self = code == 0 ? .call : .batch }
+
+    package var payloadBytes: Int { self == .call ? Limits.inlineBytesMax : Limits.directBatchBytesMax }
+    package var time: Interval { self == .call ? Limits.directCallTimeMax : Limits.directBatchTimeMax }
+    package var messageBytes: Int {
+        self == .call ? Limits.directMessageBytesMax : Limits.directBatchMessageBytesMax
+    }
 }
 
 /// Where the executor of an actor listens.
@@ -64,12 +85,17 @@ package struct DirectAddress: Hashable, Sendable {
         var writer = ByteWriter()
         writer.attempt(host)
         writer.raw(name + key)
+        writer.uint8(DirectLimits.batch.rawValue)
         return Field("direct", .bytes(writer.bytes))
     }
 
-    package static func reported(in bytes: [UInt8]) throws(WireError) -> (host: AttemptID, DirectAddress) {
+    package static func reported(in bytes: [UInt8]) throws(WireError)
+        -> (host: AttemptID, DirectAddress, DirectLimits)
+    {
         var reader = unsafe ByteReader(bytes.span.bytes)
-        return (try reader.attempt(), try DirectAddress(decoding: &reader))
+        let (host, address) = (try reader.attempt(), try DirectAddress(decoding: &reader))
+        // The report of an executor of 504d8a58 ends here.
+        return (host, address, reader.remaining == 0 ? .call : DirectLimits(code: try reader.uint8("limits")))
     }
 }
 
@@ -79,15 +105,21 @@ package struct DirectOffer: Hashable, Sendable {
     package let worker: SessionID
     package let address: DirectAddress
     package let assignment: Assignment
+    package let limits: DirectLimits
 
-    package init(options: UInt32, worker: SessionID, address: DirectAddress, assignment: Assignment) {
+    package init(
+        options: UInt32, worker: SessionID, address: DirectAddress, assignment: Assignment,
+        limits: DirectLimits
+    ) {
         (self.options, self.worker, self.address, self.assignment) = (options, worker, address, assignment)
+        self.limits = limits
     }
 
     @_lifetime(body: copy body)
     package init(decoding body: inout ByteReader) throws(WireError) {
         options = try body.uint32("options")
-        try body.skip(4, "zero")
+        limits = DirectLimits(code: try body.uint8("limits"))
+        try body.skip(3, "zero")
         worker = SessionID(try body.uint64("worker"))
         address = try DirectAddress(decoding: &body)
         assignment = try Assignment(decoding: &body, flags: 0)
@@ -95,7 +127,7 @@ package struct DirectOffer: Hashable, Sendable {
 
     package func encode(into writer: inout ByteWriter) {
         writer.uint32(options)
-        writer.uint32(0)
+        writer.uint32(UInt32(limits.rawValue))
         writer.uint64(worker.rawValue)
         writer.raw(address.name + address.key)
         writer.assignmentHead(assignment)

@@ -52,6 +52,8 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
     package static let asksForDirect: UInt8 = 32
     /// The client has sent this call to the executor, and will pass on its answer.
     package static let isDirect: UInt8 = 64
+    /// Beside one of these two: the call is the batch of a pool, and the client knows `DirectLimits.batch`.
+    package static let isPoolBatch: UInt8 = 128
 
     @_lifetime(body: copy body)
     package init(decoding body: inout ByteReader, flags: UInt8) throws(WireError) {

@@ -239,7 +239,7 @@ final class PoolDispatcher: Sendable {
             let checked = try replica.call(of: kind, poolRepeats: serving != nil)
             let (entry, unwritten) = try session.post(
                 forPool: checked, try Self.encoding(of: calls, request), after: request.envelope,
-                request.dependencies
+                request.dependencies, isBatch: kind.batchSize != nil
             ) { [weak self] entry, end in self?.ended(entry, end) }
             let handle = TaskHandle(entry: entry, session: session, lease: lease)
             let task = PoolTask(handle, replica, calls, isDirect: unwritten != nil, now: now)

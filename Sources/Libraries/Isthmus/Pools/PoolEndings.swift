@@ -24,7 +24,7 @@ extension PoolDispatcher {
             replica.learn(from: task, first.kind, ran: outcome.ran, now: now)
             if first.kind.batchSize != nil {
                 state.queue.expected.answered(callers: calls.count, ran: outcome.ran, now: now)
-                state.queue.batchEnded(waited: replica.lastWait, ran: outcome.ran)
+                state.queue.batchEnded(task, ran: outcome.ran, now: now)
             }
             if first.kind.batchSize != nil || first.isOfMap && outcome.isLeft {
                 for call in calls { call.place = .fetching }

@@ -36,6 +36,8 @@ struct PoolQueue {
     /// The batches that still take turns. Others go to the actor that had the last one, unless another is
     /// less busy, because its model is in the processor's caches.
     private var batchesInTurn = 0
+    /// By the methods that take batches.
+    private var smallBatches: [String: SmallBatches] = [:]
 
     init(concurrency: Int, serving: ServingOptions?) {
         (self.concurrency, self.serving) = (concurrency, serving)
@@ -111,8 +113,12 @@ struct PoolQueue {
         choose { $0.end != nil ? .max : 2 * $0.load + ($0.isReady ? 0 : 1) } ?? replicas[0]
     }
 
-    mutating func batchEnded(waited: Interval, ran: Interval) {
+    mutating func batchEnded(_ task: PoolTask, ran: Interval, now: Instant) {
+        let waited = task.replica.lastWait
         batchesInTurn = waited + waited > ran ? Limits.batchesInTurn : max(batchesInTurn - 1, 0)
+        guard task.isAlone, task.calls.allSatisfy({ $0.rows == 1 }) else { return }
+        smallBatches[task.calls[0].call.kind.method, default: SmallBatches()]
+            .note(size: task.calls.count, took: now - task.sentAt)
     }
 
     private mutating func choose(keepingTurn: Bool = false, _ cost: (Replica) -> Int?) -> Replica? {
@@ -146,6 +152,8 @@ struct PoolQueue {
         var most = first.companyMax
         if let size = first.kind.batchSize, most == .max, serving?.batchWait == .zero, free != nil {
             most = share(of: queuedCount + expected.awaited(now: now), first.kind)
+            let times = first.rowCount == 1 ? smallBatches[first.kind.method] : nil
+            if times?.goesAlone(insteadOf: min(most, size)) == true { most = 1 }
             if queuedCount < min(most, size) { return .wait(until: expected.until) }
         }
         let (calls, hasRoom) = batch(beginningWith: first, of: most)

@@ -37,13 +37,14 @@ extension ClientSession {
     /// Submits a task without waiting. Its calls hold credit that the scheduler does not count.
     func post(
         forPool call: CheckedCall, _ arguments: NeutralEncoding, after envelope: [UInt8],
-        _ dependencies: [TaskHandle], _ observer: @escaping TaskEntry.Observer
+        _ dependencies: [TaskHandle], isBatch: Bool = false, _ observer: @escaping TaskEntry.Observer
     ) throws(IsthmusError) -> (entry: TaskEntry, unwritten: DirectMessage?) {
         let counted = min(envelope.count + arguments.count, Limits.countedPayloadBytesMax)
         state.withLock { $0.credit.overdraw(counted) }
         return try post(
             call, OutgoingPayload(arguments, after: envelope, isLocal: isLocal), counted: counted,
-            dependencies.map { $0.entry.id }, isValue: false, parent: nil, observer: observer)
+            dependencies.map { $0.entry.id }, isValue: false, parent: nil, observer: observer,
+            directLimits: isBatch ? .batch : .call)
     }
 
     /// False only for a task that is unfinished, and whose start was not reported.

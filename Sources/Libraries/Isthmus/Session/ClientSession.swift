@@ -207,7 +207,7 @@ final class ClientSession: Sendable {
     func post(
         _ call: CheckedCall, _ arguments: OutgoingPayload, counted: Int, _ dependencies: [TaskID],
         isValue: Bool, parent: AttemptID? = TaskContext.current?.attemptID,
-        observer: TaskEntry.Observer? = nil
+        observer: TaskEntry.Observer? = nil, directLimits: DirectLimits = .call
     ) throws(IsthmusError) -> (entry: TaskEntry, unwritten: DirectMessage?) {
         var (isDirect, unwritten) = (false, DirectMessage?.none)
         let (entry, mustWake) = try state.withLock { state throws(IsthmusError) -> (TaskEntry, Bool) in
@@ -240,7 +240,8 @@ final class ClientSession: Sendable {
                 if case .call(let actor) = call.options.role {
                     let isDeferred = observer != nil && !call.options.isProbe
                     isDirect = state.route(
-                        &task, to: actor, isStream: call.options.isStream, isDeferred: isDeferred)
+                        &task, to: actor, within: directLimits, isStream: call.options.isStream,
+                        isDeferred: isDeferred)
                     if isDirect, isDeferred {
                         unwritten = state.entries[sequence]?.connection.map(DirectMessage.init)
                     }

@@ -79,27 +79,31 @@ struct DirectCalls: ~Copyable {
 
 extension ClientSession.State {
     /// Sends a call to the executor of its actor if that is possible, and sets the flags of its submission.
-    mutating func route(_ task: inout Submitted, to actor: String, isStream: Bool, isDeferred: Bool) -> Bool {
+    mutating func route(
+        _ task: inout Submitted, to actor: String, within limits: DirectLimits, isStream: Bool,
+        isDeferred: Bool
+    ) -> Bool {
         if direct.callees.count > 2 * direct.calleesAtLastSweep + 8 {
             direct.callees = direct.callees.filter { $1.connection != nil || entries[$1.lastCall] != nil }
             direct.calleesAtLastSweep = direct.callees.count
         }
         let before = direct.callees[actor, default: .init()].noteCall(task.sequence)
         if direct.isPossible, !isStream, task.dependencies.isEmpty, case .bytes(let bytes) = task.arguments,
-            bytes.count < Limits.inlineBytesMax
+            bytes.count < limits.payloadBytes
         {
+            let batchFlag = limits == .batch ? Submission.isPoolBatch : 0
             // The actor may also look for the effect of an earlier call of a service.
             if accepted >= direct.lastActor, !calls.hasUnconfirmedChanges,
-                before.connection?.send(task, bytes, isDeferred: isDeferred) == true
+                before.connection?.send(task, bytes, within: limits, isDeferred: isDeferred) == true
             {
-                task.directFlags = Submission.isDirect
+                task.directFlags = Submission.isDirect | batchFlag
                 direct.unreported += 1
                 entries[task.sequence]?.connection = before.connection
                 return true
             }
             let isAlone = entries[before.lastCall] == nil
             // After a series of calls, this one probably begins another.
-            if isAlone, before.wasAlone { task.directFlags = Submission.asksForDirect }
+            if isAlone, before.wasAlone { task.directFlags = Submission.asksForDirect | batchFlag }
             if isAlone != before.wasAlone { direct.callees[actor]?.wasAlone = isAlone }
         }
         before.connection?.hurry()

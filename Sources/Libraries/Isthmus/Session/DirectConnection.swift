@@ -33,7 +33,7 @@ final class DirectConnection: @unchecked Sendable {
     private(set) var lastRan = Interval.zero
     private let worker: SessionID
     /// By the numbers of function and options.
-    private var offers: [UInt64: Assignment] = [:]
+    private var offers: [UInt64: (assignment: Assignment, limits: DirectLimits)] = [:]
     private var writer = ByteWriter()
     private var buffer = [UInt8](repeating: 0, count: Limits.directMessageBytesMax)
 
@@ -45,21 +45,28 @@ final class DirectConnection: @unchecked Sendable {
 
     func take(_ offer: DirectOffer) {
         if offers.count >= Limits.directOffersKeptMax { offers = [:] }
-        offers[UInt64(offer.assignment.function) << 32 | UInt64(offer.options)] = offer.assignment
+        let numbers = UInt64(offer.assignment.function) << 32 | UInt64(offer.options)
+        offers[numbers] = (offer.assignment, offer.limits)
+        if buffer.count < offer.limits.messageBytes {
+            buffer = [UInt8](repeating: 0, count: offer.limits.messageBytes)
+        }
         isAllowed = true
     }
 
     /// Returns false if the call has to go through the scheduler.
     /// - Parameter isDeferred: whether the caller writes `message` itself, once it holds no lock. The
     ///   executor that it wakes often takes the processor at once, and other callers would wait for the lock.
-    func send(_ task: Submitted, _ arguments: [UInt8], isDeferred: Bool) -> Bool {
-        guard isAllowed, call == nil,
-            var assignment = offers[UInt64(task.function) << 32 | UInt64(task.options)]
+    func send(_ task: Submitted, _ arguments: [UInt8], within wanted: DirectLimits, isDeferred: Bool) -> Bool
+    {
+        guard isAllowed, call == nil, let offer = offers[UInt64(task.function) << 32 | UInt64(task.options)]
         else { return false }
+        var (assignment, limits) = offer
+        if wanted == .call { limits = .call }
+        guard arguments.count < limits.payloadBytes else { return false }
         let id = TaskID(session: assignment.attempt.task.session, sequence: task.sequence)
         assignment.attempt = AttemptID(task: id, number: 1)
         writer.removeAll()
-        let body = writer.beginRecord(.assign)
+        let body = writer.beginRecord(.assign, flags: limits.rawValue)
         writer.assignmentHead(assignment)
         writer.inlinePayload(.neutral, arguments)
         writer.endRecord(body)

@@ -41,7 +41,7 @@ struct Submitted: Sendable {
     let isValue: Bool
     /// Whether it was sent to an earlier scheduler.
     var isRepeated = false
-    /// `Submission.asksForDirect`, `isDirect`, or none.
+    /// `Submission.asksForDirect` or `isDirect`, possibly with `isPoolBatch`; or none.
     var directFlags: UInt8 = 0
 
     var repeated: Submitted {

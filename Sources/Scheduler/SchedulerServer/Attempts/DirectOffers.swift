@@ -28,7 +28,7 @@ final class DirectOffers: Part {
 
     private let machine = hostName()
     /// The executors on this machine, by the attempts of their actors.
-    private var addresses: [AttemptID: (address: DirectAddress, hasPermit: Bool)] = [:]
+    private var addresses: [AttemptID: (address: DirectAddress, limits: DirectLimits, hasPermit: Bool)] = [:]
     private var addressesAtLastSweep = 0
     private var permits: [Permit] = []
     /// When to look again whether an executor has closed its revoked permit.
@@ -49,11 +49,11 @@ final class DirectOffers: Part {
     }
 
     func take(report: [UInt8], from worker: WorkerPeer) throws(WireError) {
-        let (host, address) = try DirectAddress.reported(in: report)
+        let (host, address, limits) = try DirectAddress.reported(in: report)
         guard worker.about.host == machine, let task = core.task(host.task),
             isCurrent(task, host.number, on: worker.handle), addresses[host] == nil
         else { return }
-        addresses[host] = (address, false)
+        addresses[host] = (address, limits, false)
         guard addresses.count > 2 * addressesAtLastSweep else { return }
         addresses = addresses.filter { host, _ in
             core.task(host.task).map { core.isHeld(host: $0, attempt: host.number) } == true
@@ -66,12 +66,12 @@ final class DirectOffers: Part {
         let task = ended.report.task
         guard let submission = tasks[task].submission,
             submission.flags & (Submission.asksForDirect | Submission.isDirect) != 0,
-            ended.head.status == .value, ended.stored == nil, ended.outcome.attachments == 0,
-            ended.outcome.whole.count <= Limits.directMessageBytesMax,
-            ended.head.ranMicroseconds < Limits.directCallTimeMax.wireMicroseconds,
+            ended.head.status == .value, ended.stored == nil,
             let client = peers.client(tasks[task].client), !client.isLasting, client.about.host == machine,
             allowsDirectCalls(client.options.usable(tasks[task].options)), !leadership.isStopping,
             case .guest(let host) = core.sharingOrder(of: task),
+            let limits = submission.flags & Submission.isPoolBatch == 0 ? .call : addresses[host]?.limits,
+            fits(ended, limits),
             let worker = peers.worker(ended.report.worker)?.about.session,
             let address = permittedAddress(of: host, on: worker)
         else { return }
@@ -81,9 +81,18 @@ final class DirectOffers: Part {
         let assignment = assigner.directAssignment(of: task, host: host, for: client)
         (client.hasDirectOffer, tables.hasDirectOffers) = (true, true)
         client.link.beginRecord(.directOffer)
-        DirectOffer(options: options, worker: worker, address: address, assignment: assignment)
+        DirectOffer(options: options, worker: worker, address: address, assignment: assignment, limits: limits)
             .encode(into: &client.link.writer)
         client.link.endRecord()
+    }
+
+    private func fits(_ ended: EndedAttempt, _ limits: DirectLimits) -> Bool {
+        let outcome = ended.outcome
+        let bytes = (0..<Int(outcome.attachments)).reduce(outcome.whole.count) {
+            $0 + outcome.frame.byteCount(of: 1 + Int(outcome.firstAttachment) + $1)
+        }
+        return (outcome.attachments == 0 || limits == .batch) && bytes <= limits.messageBytes
+            && ended.head.ranMicroseconds < limits.time.wireMicroseconds
     }
 
     private func allowsDirectCalls(_ options: SubmitOptions) -> Bool {
@@ -94,7 +103,7 @@ final class DirectOffers: Part {
 
     /// Opens the permit if there is none yet.
     private func permittedAddress(of attempt: AttemptID, on worker: SessionID) -> DirectAddress? {
-        guard let (address, hasPermit) = addresses[attempt], let host = core.task(attempt.task),
+        guard let (address, _, hasPermit) = addresses[attempt], let host = core.task(attempt.task),
             core.takesCalls(host: host, attempt: attempt.number)
         else { return nil }
         if hasPermit { return address }
@@ -108,7 +117,7 @@ final class DirectOffers: Part {
             addresses[attempt] = nil
             return nil
         }
-        addresses[attempt] = (address, true)
+        addresses[attempt]?.hasPermit = true
         absorb(.direct(.permit(host: host, attempt: attempt.number, isOpen: true)))
         return address
     }

@@ -193,8 +193,9 @@ class Executor:
             return False
         try:
             value = call(*args["args"], **args["kwargs"]) if has_keywords else call(*args)
-            data = value.data if type(value) is Packed else _isthmus.pack_plain(value)
-            if data is None or len(data) >= INLINE_BYTES_MAX or task_end.actions or self._log.lines:
+            is_packed = type(value) is Packed and len(value.data) < INLINE_BYTES_MAX
+            data = value.data if is_packed else _isthmus.pack_plain(value)
+            if data is None or task_end.actions or self._log.lines:
                 self._end_with_value(value, call, calls.NEUTRAL)
                 return True
             try:

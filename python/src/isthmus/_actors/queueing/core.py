@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Any, Generic, Protocol, TypeVar
 
 from .. import limits
+from . import small_batches
 
 #: The states of a member: it needs a probe, has one, takes calls, or is gone for good.
 UNKNOWN, PROBED, READY, ENDED = range(4)
@@ -27,6 +28,7 @@ class Kind:
         self.is_stream = is_stream
         #: How long its calls have run lately. Batches and streams are not measured, and so are never short.
         self.seconds = math.inf
+        self.small_batches = small_batches.SmallBatches()
 
 
 class Call(Protocol):
@@ -161,6 +163,8 @@ class CallQueue(Generic[C]):
         while calls:
             first = calls[0]
             batch, is_full = _batch_of(calls)
+            if not self.batch_wait and _is_small(batch) and first.kind.small_batches.goes_alone(len(batch)):
+                return (first,)
             due = first.arrived + self.batch_wait
             if is_full or not may_wait or now >= due:
                 return batch
@@ -249,6 +253,9 @@ class CallQueue(Generic[C]):
         if not kind.batch_size and not kind.is_stream:
             # One long call counts at once, and is forgotten gradually.
             kind.seconds = ran if not ran < kind.seconds < math.inf else (kind.seconds + ran) / 2
+        elif kind.batch_size and not flight.is_ahead and len(member.flights) == 1 and _is_small(flight.calls):
+            # The answer may be read much later, if its caller does something else first.
+            kind.small_batches.note(len(flight.calls), ran + self.round_trip)
         member.flights.pop(flight, None)
 
     def drop(self, flight: Flight[C], *, is_suspect: bool) -> None:
@@ -342,6 +349,10 @@ class CallQueue(Generic[C]):
 
 
 _MOST = limits.POOL_AHEAD_CALLS_MAX
+
+
+def _is_small(batch: Sequence[Call]) -> bool:
+    return len(batch) <= small_batches.SIZE_MAX and all(call.rows == 1 for call in batch)
 
 
 def _batch_of(calls: Sequence[C]) -> tuple[list[C], bool]:

@@ -1,0 +1,108 @@
+import Foundation
+import Isthmus
+import TestSupport
+import TestTraits
+import Testing
+
+/// Which batches are direct calls, and which are not formed.
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PoolBatchTests {
+    private static let model = TaskFunction.python(
+        source: """
+            import os, time
+            class Model:
+                extra = 0.04
+                def do(self, verbs, values):
+                    verb = verbs[0]
+                    assert type(values[0]) is bytes
+                    if verb == "raise": raise KeyError(len(values[0]))
+                    if verb == "twice": return [2 * value for value in values]
+                    if verb == "pause": time.sleep(0.007)
+                    if verb == "sleep": time.sleep(0.1)
+                    if verb == "array":
+                        import numpy
+                        return numpy.frombuffer(values[0], "u1")[None]
+                    if verb.startswith("/") and not os.path.exists(verb): open(verb, "x"), os._exit(1)
+                    return values
+                def size(self, values):
+                    time.sleep(0.002 if len(values) == 1 else self.extra)
+                    return [len(values)] * len(values)
+                def become_fast(self): self.extra = 0.002
+            """, name: "Model")
+
+    private func pool() async throws -> ActorPool {
+        try await SharedCluster.client.actorPool(
+            Self.model, size: 1, options: ActorOptions(restarts: 1, repeatsCalls: true),
+            serving: ServingOptions(batching: ["do": 4, "size": 4]))
+    }
+
+    private func bytes(_ count: Int) -> Data { Data((0..<count).map { UInt8($0 % 251) }) }
+
+    /// Returns once such a batch was direct. Only that has not waited at the scheduler.
+    private func warm(_ pool: ActorPool, _ verb: String = "echo", _ value: Data = Data()) async throws {
+        try await eventually("a batch is direct") {
+            let call = try await pool.call("do", verb, value, as: Data.self)
+            #expect(try await call.value == value)
+            return try await call.outcome.waited == .zero
+        }
+    }
+
+    @Test func `A batch is direct although it is larger and longer than other direct calls`() async throws {
+        let pool = try await pool()
+        try await warm(pool, "echo", bytes(190 << 10))
+        try await warm(pool, "pause")
+        try await pool.close()
+    }
+
+    @Test func `Batches on both sides of each limit arrive whole`() async throws {
+        let pool = try await pool()
+        for limit in [32, 64, 65, 96, 192, 193] {
+            for value in [-40, -12, 0].map({ bytes(limit << 10 + $0) }) {
+                for (verb, wanted) in [("echo", value), ("twice", value + value)] {
+                    try await warm(pool)
+                    #expect(try await pool.call("do", verb, value, as: Data.self).value == wanted)
+                }
+            }
+        }
+        try await pool.close()
+    }
+
+    @Test func `A large direct batch ends in all the ways of other calls`() async throws {
+        let (pool, value, marker) = (try await pool(), bytes(100 << 10), Marker())
+        for verb in ["sleep", marker.path] {
+            try await warm(pool)
+            #expect(try await pool.call("do", verb, value, as: Data.self).value == value)
+        }
+        #expect(marker.isThere)
+        try await warm(pool)
+        let failed = try await pool.call("do", "raise", value, as: Data.self).outcome
+        #expect(failed.error?.description.contains("KeyError: \(value.count)") == true)
+        try await eventually("an array comes directly") {
+            let call = try await pool.call("do", "array", value, as: [UInt8].self)
+            #expect(try await call.value == Array(value))
+            return try await call.outcome.waited == .zero
+        }
+        try await pool.close()
+    }
+
+    @Test func `Calls go alone for as long as a small batch is slower`() async throws {
+        let pool = try await pool()
+        /// The share of the calls of four callers that were alone in their batch.
+        func shareAlone() async throws -> Double {
+            try await withThrowingTaskGroup(of: [Int].self) { group in
+                for _ in 0..<4 {
+                    group.addTask {
+                        var sizes: [Int] = []
+                        for _ in 0..<25 { sizes.append(try await pool.call("size", 0).value) }
+                        return sizes
+                    }
+                }
+                return Double(try await group.reduce([], +).count { $0 == 1 }) / 100
+            }
+        }
+        for _ in 0..<5 { #expect(try await pool.call("size", 0).value == 1) }
+        try await eventually("most go alone") { try await shareAlone() > 0.8 }
+        _ = try await pool.call("become_fast", as: Int?.self).value
+        try await eventually("batches are formed again") { try await shareAlone() < 0.4 }
+        try await pool.close()
+    }
+}
