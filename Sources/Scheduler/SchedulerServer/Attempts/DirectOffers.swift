@@ -81,8 +81,9 @@ final class DirectOffers: Part {
         let assignment = assigner.directAssignment(of: task, host: host, for: client)
         (client.hasDirectOffer, tables.hasDirectOffers) = (true, true)
         client.link.beginRecord(.directOffer)
-        DirectOffer(options: options, worker: worker, address: address, assignment: assignment, limits: limits)
-            .encode(into: &client.link.writer)
+        DirectOffer(
+            options: options, worker: worker, address: address, assignment: assignment, limits: limits
+        ).encode(into: &client.link.writer)
         client.link.endRecord()
     }
 

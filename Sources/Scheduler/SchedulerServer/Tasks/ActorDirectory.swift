@@ -164,7 +164,7 @@ final class ActorDirectory: Part {
             reason: first.reason, message: first.message)
         let how =
             switch first.status {
-            case .cancelled: "was killed"
+            case .cancelled: "was killed or closed"
             case .refused: "was refused: \(first.message)"
             default: "has ended: \(first.message)"
             }

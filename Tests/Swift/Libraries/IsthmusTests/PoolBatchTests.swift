@@ -26,6 +26,12 @@ import Testing
                 def size(self, values):
                     time.sleep(0.002 if len(values) == 1 else self.extra)
                     return [len(values)] * len(values)
+                def audited(self, logs, numbers, milliseconds, values):
+                    with open(logs[0], "a") as log: log.write("".join(f"{n}\\n" for n in numbers))
+                    time.sleep(max(milliseconds) / 1000)
+                    if any(n % 101 == 0 for n in numbers): raise KeyError
+                    if any(n % 307 == 0 for n in numbers): os._exit(1)
+                    return [value + str(n).encode() for n, value in zip(numbers, values)]
                 def become_fast(self): self.extra = 0.002
             """, name: "Model")
 
@@ -82,6 +88,44 @@ import Testing
             return try await call.outcome.waited == .zero
         }
         try await pool.close()
+    }
+
+    @Test(arguments: [1, 2] as [UInt64])
+    func `Random batches around the limits run at most once, and each call gets its own value`(seed: UInt64)
+        async throws
+    {
+        let pool = try await SharedCluster.client.actorPool(
+            Self.model, size: 2, options: ActorOptions(restarts: .max),
+            serving: ServingOptions(batching: ["audited": 4], splitsFailedBatches: false))
+        let (log, ballast) = (Marker(), bytes(200 << 10))
+        let callers = (0..<6).map { caller in
+            Task { [path = log.path] in
+                var random = seed &* 977 &+ UInt64(caller)
+                func draw<Value>(_ choices: Value...) -> Value {
+                    random = random &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+                    return choices[Int(random >> 33) % choices.count]
+                }
+                var answered: [(number: Int, isDirect: Bool)] = []
+                for number in stride(from: caller + 1, to: 900, by: 6) {
+                    let value = ballast.prefix(draw(0, 1, 16, 32, 48, 64, 64, 96, 192) << 10)
+                    let time = draw(0, 0, 0, 0, 0, 0, 4, 6, 14, 16)
+                    let call = try await pool.call("audited", path, number, time, value, as: Data.self)
+                    if draw(true, false, false, false, false, false, false, false) { call.cancel() }
+                    let outcome = try await call.outcome
+                    guard outcome.status == .value else { continue }
+                    #expect(try await call.value == value + Data("\(number)".utf8))
+                    answered.append((number, outcome.waited == .zero))
+                }
+                return answered
+            }
+        }
+        var answered: [(number: Int, isDirect: Bool)] = []
+        for caller in callers { answered += try await caller.value }
+        try await pool.kill()
+        let runs = try String(contentsOfFile: log.path, encoding: .utf8).split(separator: "\n")
+        #expect(Set(runs).count == runs.count)
+        #expect(Set(runs.map(String.init)).isSuperset(of: answered.map { "\($0.number)" }))
+        #expect(answered.count > 300 && Set(answered.map(\.isDirect)).count == 2)
     }
 
     @Test func `Calls go alone for as long as a small batch is slower`() async throws {
