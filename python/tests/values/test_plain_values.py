@@ -56,7 +56,8 @@ def test_both_codecs_agree():
 
     chance = random.Random(1)
     values = [*SCALARS, *(plain(chance, 4) for _ in range(300))]
-    both = [2**63, {1: 2}, [dt.date(2020, 1, 1)], {"isthmus.actor": "", "about": ""}, bytes(1 << 16)]
+    values += [b"\xff" * (64 << 10), [bytes(4 << 10)] * 32, ["é" * (95 << 10)]]
+    both = [2**63, {1: 2}, [dt.date(2020, 1, 1)], {"isthmus.actor": "", "about": ""}, bytes(192 << 10)]
     others = [*both, -(2**64), "\ud800", (1,), bytearray(1), collections.OrderedDict(), [0] * 10**5]
     malformed = [b"", b"\x92\x01", b"\x01\x01", b"\xa1\xff", b"\x91\xd6\x02\0\0\0\0"]
     with isthmus.Client(slots=1) as client:
