@@ -104,7 +104,7 @@ if TYPE_CHECKING:
 
 _register_with_joblib()
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 __all__ = [
     "ALL_COMPLETED",
