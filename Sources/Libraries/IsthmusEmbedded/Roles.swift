@@ -9,7 +9,6 @@ internal import Glibc
 @_exported public import IsthmusLifecycle
 internal import LocalCluster
 internal import Posix
-internal import Synchronization
 
 /// The first argument of a process that does not run the program's `main`.
 enum Role: String {

@@ -29,6 +29,13 @@ int cposix_peer(int descriptor, uint32_t *user, int32_t *process);
 
 void cposix_name_this_thread(const char *name);
 
+// The storage of `HeldLocks`. Swift has no thread-local variables.
+struct cposix_held_locks {
+    long count;
+    void *postponed;
+};
+__attribute__((returns_nonnull)) struct cposix_held_locks *cposix_held_locks_of_thread(void);
+
 /// Gives this thread the priority of the main thread, as far as that is permitted.
 void cposix_take_priority_of_process(void);
 

@@ -1,5 +1,4 @@
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 
@@ -17,7 +16,7 @@ public final class Client: Sendable {
 
     let lease: SessionLease
     let settings: ClientSettings
-    let interpreter = Mutex<PythonInterpreter?>(nil)
+    let interpreter = ClientMutex<PythonInterpreter?>(nil)
     /// Keeps the embedded cluster of a detached client running.
     private let owner: Client?
     /// The address of the scheduler, with which other clients can join the same cluster.

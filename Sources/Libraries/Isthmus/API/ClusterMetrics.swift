@@ -1,6 +1,5 @@
 public import CoreMetrics
 import MetricReports
-import Synchronization
 import Wire
 
 /// Sends the metrics of swift-metrics to the scheduler, which adds them up and shows them beside its own.

@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 import Wire
 
@@ -114,7 +113,9 @@ extension ClientSession {
     /// `cancelAll` spares it. Its outcome is ignored.
     func stopAwaiting(_ task: TaskID) {
         let drained = state.withLock { state -> [Waiter<Void>] in
-            guard let unfinished = state.entries.removeValue(forKey: task.sequence) else { return [] }
+            // A renewed session has another task under the same number.
+            guard task.session == state.id, let unfinished = state.entries.removeValue(forKey: task.sequence)
+            else { return [] }
             state.credit.giveBack(unfinished.bytes)
             return state.takeDrained()
         }

@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 
 extension PythonBinding {
@@ -8,9 +7,9 @@ extension PythonBinding {
     /// Reads a result that contains objects. The interpreter checks it against its shape and lists its parts,
     /// with counts and the cases of unions between them, so that a list takes no round trip for each object.
     public final class Cursor: Sendable {
-        private let remaining: Mutex<ArraySlice<PythonObject>>
+        private let remaining: ClientMutex<ArraySlice<PythonObject>>
 
-        init(_ objects: [PythonObject]) { remaining = Mutex(objects[...]) }
+        init(_ objects: [PythonObject]) { remaining = ClientMutex(objects[...]) }
 
         convenience init(_ object: PythonObject, _ shape: String, _ place: String = "an object") async throws
         {

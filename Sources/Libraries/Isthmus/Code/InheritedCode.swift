@@ -1,5 +1,4 @@
 import ExecutorRuntime
-import Synchronization
 import TaskModel
 import Wire
 
@@ -15,7 +14,7 @@ struct InheritedCode: Equatable, Sendable {
     /// Why a part of it is unknown.
     var problem: String?
 
-    private static let bySession = Mutex<[SessionID: InheritedCode]>([:])
+    private static let bySession = ClientMutex<[SessionID: InheritedCode]>([:])
 
     static func of(_ session: SessionID) -> InheritedCode {
         bySession.withLock { $0[session] } ?? InheritedCode()

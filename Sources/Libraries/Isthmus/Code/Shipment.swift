@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 import Wire
 
@@ -31,7 +30,7 @@ final class Shipment: Sendable {
     let packages: String?
     private let sources: CodeFiles
     private let environment: [String: String]
-    private let state: Mutex<State>
+    private let state: ClientMutex<State>
 
     private init(
         _ sources: CodeFiles, _ environment: [String: String], _ maxTasks: Int?, _ state: State,
@@ -41,7 +40,7 @@ final class Shipment: Sendable {
         self.sources = sources
         self.environment = environment
         self.maxTasks = maxTasks
-        self.state = Mutex(state)
+        self.state = ClientMutex(state)
     }
 
     /// That of a client which brings nothing.

@@ -1,7 +1,6 @@
 import Dispatch
 import Logging
 import Posix
-import Synchronization
 import TaskModel
 
 extension Limits {
@@ -20,7 +19,7 @@ enum ClientsOfTasks {
     }
 
     /// The least recently used comes first.
-    private static let entries = Mutex<[Entry]>([])
+    private static let entries = ClientMutex<[Entry]>([])
     private static let retiring = DispatchGroup()
 
     static func client(for session: SessionID) async throws -> Client {

@@ -3,7 +3,6 @@
 
 import ExecutorRuntime
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 
@@ -91,7 +90,7 @@ private final class ConcurrentGuests: Sendable {
     }
 
     private let channel: ExecutorChannel
-    private let guests = Mutex<[GuestTicket: Guest]>([:])
+    private let guests = ClientMutex<[GuestTicket: Guest]>([:])
 
     init(_ channel: ExecutorChannel) { self.channel = channel }
 

@@ -2,7 +2,6 @@
 // tasks. Otherwise tasks that occupy all slots would wait forever for the tasks that they submitted.
 
 import Posix
-import Synchronization
 import TaskModel
 
 extension TaskContext {

@@ -2,7 +2,6 @@ import Dispatch
 import ExecutorRuntime
 import MetricReports
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 
@@ -78,7 +77,7 @@ final class SwiftExecutor: Sendable {
 
     let registry: TaskRegistry
     let channel: ExecutorChannel
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
     private let executable: String
 
     init(_ registry: TaskRegistry, channel: ExecutorChannel) {
@@ -258,7 +257,7 @@ final class SwiftExecutor: Sendable {
         if let attempt = context?.attemptID {
             state.withLock { state in
                 state.running = Running(attempt: attempt, task: task)
-                if state.stopped == attempt { task.cancel() }
+                if state.stopped == attempt { outsideLocks { task.cancel() } }
             }
         }
         done.wait()
@@ -283,13 +282,14 @@ final class SwiftExecutor: Sendable {
     private func cancel(_ attempt: AttemptID) {
         state.withLock { state in
             state.stopped = attempt
-            if let running = state.running, running.attempt == attempt { running.task.cancel() }
+            guard let running = state.running, running.attempt == attempt else { return }
+            outsideLocks { running.task.cancel() }
         }
     }
 }
 
 private final class ResultBox<Value: Sendable>: Sendable {
-    private let result = Mutex<Result<Value, any Error>?>(nil)
+    private let result = ClientMutex<Result<Value, any Error>?>(nil)
 
     func set(_ value: Result<Value, any Error>) { result.withLock { $0 = value } }
     func take() -> Result<Value, any Error> { result.withLock { $0.take()! } }

@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 
 /// The attempt that a registered Swift function is running in.

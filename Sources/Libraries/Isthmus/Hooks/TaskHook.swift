@@ -31,7 +31,7 @@ public struct Arrival: Sendable {
 
 /// The hooks of this process.
 public enum TaskHooks {
-    private static let hooks = Mutex<[any TaskHook]>([])
+    private static let hooks = ClientMutex<[any TaskHook]>([])
     /// Spares a program without hooks the lock.
     private static let hasAny = Atomic(false)
 
@@ -39,13 +39,19 @@ public enum TaskHooks {
     /// first is the outermost. A program with functions calls this before `TaskRegistry.main`.
     public static func add(_ hook: some TaskHook) {
         let added: any TaskHook = hook
-        hooks.withLock { $0 = $0.filter { type(of: $0) != type(of: added) } + [added] }
+        hooks.withLock { hooks in
+            releaseOutsideLocks(hooks)
+            hooks = hooks.filter { type(of: $0) != type(of: added) } + [added]
+        }
         hasAny.store(true, ordering: .releasing)
     }
 
     /// Removes the hook of this type, if there is one.
     public static func remove(_ kind: any TaskHook.Type) {
-        hooks.withLock { $0.removeAll { type(of: $0) == kind } }
+        hooks.withLock { hooks in
+            releaseOutsideLocks(hooks)
+            hooks.removeAll { type(of: $0) == kind }
+        }
     }
 
     static var all: [any TaskHook] { hasAny.load(ordering: .acquiring) ? hooks.withLock { $0 } : [] }

@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 
 /// Keeps a `map` going while object stores cannot spill.
@@ -16,7 +15,7 @@ final class MapRoom: Sendable {
     /// interval each.
     static let interval = Duration.milliseconds(250)
 
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
 
     func add(_ entry: TaskEntry) { state.withLock { $0.later[entry.id.sequence] = entry } }
 

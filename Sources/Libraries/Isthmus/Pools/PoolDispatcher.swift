@@ -44,9 +44,9 @@ final class PoolDispatcher: Sendable {
 
     let lease: SessionLease
     let serving: ServingOptions?
-    let state: Mutex<State>
+    let state: ClientMutex<State>
     /// By their methods. They have a lock of their own, because every call begins here.
-    let kinds = Mutex<[String: CallKind]>([:])
+    let kinds = ClientMutex<[String: CallKind]>([:])
     /// Nil if the process has no backend for metrics.
     let metrics: PoolMetrics?
 
@@ -54,7 +54,7 @@ final class PoolDispatcher: Sendable {
 
     init(_ lease: SessionLease, concurrency: Int, serving: ServingOptions?, name: String) {
         (self.lease, self.serving, metrics) = (lease, serving, PoolMetrics(pool: name))
-        state = Mutex(State(queue: PoolQueue(concurrency: concurrency, serving: serving)))
+        state = ClientMutex(State(queue: PoolQueue(concurrency: concurrency, serving: serving)))
     }
 
     /// Changes the state, sends what can be sent then, and answers the calls that have ended.
@@ -74,6 +74,7 @@ final class PoolDispatcher: Sendable {
             let isRead = sent.reader?.give(isShort ? sent.task : nil) == true && isShort || sent.hasCaller
             if sent.unwritten != nil, !isRead { session.watchDirectAnswer(to: sent.task) }
         }
+        metrics?.recordWaitingCalls { state.withLock { $0.queue.waitingCount } }
         for (call, end) in effects.ends {
             metrics?.ended(after: MonotonicClock.now - call.since)
             call.entry.finish(end)
@@ -164,7 +165,7 @@ final class PoolDispatcher: Sendable {
         _ call: PooledCall, isBlocked: Bool, _ state: inout State, _ effects: inout Effects, _ now: Instant
     ) throws -> TaskID? {
         if state.queue.isFull(for: call) {
-            metrics?.refusedCalls.increment()
+            if let metrics { outsideLocks { metrics.refusedCalls.increment() } }
             throw IsthmusError.poolFull(call.kind, waiting: state.queue.waitingCount)
         }
         if isBlocked {
@@ -186,7 +187,7 @@ final class PoolDispatcher: Sendable {
     }
 
     private func unblock(_ call: PooledCall, after needs: [TaskEntry]) {
-        let missing = Mutex(needs.count)
+        let missing = ClientMutex(needs.count)
         let ended: TaskEntry.Observer = { [weak self, weak call] _, _ in
             let isLast = missing.withLock { count in
                 count -= 1
@@ -218,7 +219,6 @@ final class PoolDispatcher: Sendable {
                 send(calls, to: replica, caller: caller, &state, &effects, now)
             }
         }
-        metrics?.waitingCalls.record(state.queue.waitingCount)
         guard !state.queue.isIdle else { return }
         due = min(due, state.firstDeadline, now + Limits.poolTendInterval)
         guard due < state.tendsAt else { return }
@@ -248,7 +248,9 @@ final class PoolDispatcher: Sendable {
             state.queue.tasks[ObjectIdentifier(entry)] = task
             replica.load += 1
             if calls[0].isStream { replica.longTasks += 1 }
-            if kind.batchSize != nil { metrics?.batchSize.record(task.calls.reduce(0) { $0 + $1.rows }) }
+            if kind.batchSize != nil, let metrics {
+                outsideLocks { metrics.batchSize.record(task.calls.reduce(0) { $0 + $1.rows }) }
+            }
             kind.isShort.store(unwritten?.isShort == true, ordering: .relaxed)
             effects.sent.append(
                 Sent(

@@ -1,6 +1,5 @@
 // What becomes of the calls of a pool, and of its actor, when a task has ended.
 
-import Synchronization
 import TaskModel
 import Wire
 

@@ -2,7 +2,6 @@
 
 import CoreMetrics
 import Logging
-import Synchronization
 import TaskModel
 import Wire
 
@@ -35,7 +34,7 @@ final class PoolMembership: Sendable {
     let dispatcher: PoolDispatcher
     let options: ActorOptions
     private let client: Client
-    private let state: Mutex<State>
+    private let state: ClientMutex<State>
     /// One change of size or version at a time.
     private let turns = PythonTurns()
 
@@ -51,7 +50,7 @@ final class PoolMembership: Sendable {
                 "the queue of a pool ends with this program, so a detached client has no `serving`")
         }
         (self.client, self.options) = (client, options)
-        state = Mutex(State(version: version, size: size))
+        state = ClientMutex(State(version: version, size: size))
         dispatcher = PoolDispatcher(
             client.lease, concurrency: options.concurrency, serving: serving,
             name: options.name ?? version.constructor.shortName)

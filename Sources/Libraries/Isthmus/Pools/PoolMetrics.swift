@@ -3,7 +3,7 @@ import TaskModel
 
 /// What a pool reports to the process's backend of swift-metrics; see docs/reference/metrics.md.
 struct PoolMetrics: Sendable {
-    let waitingCalls: Gauge
+    private let waitingCalls: Gauge
     let batchSize: Recorder
     let refusedCalls: Counter
     let restarts: Counter
@@ -19,6 +19,15 @@ struct PoolMetrics: Sendable {
         restarts = Counter(label: "actor_pool_restarts_total", dimensions: dimensions)
         callDuration = CoreMetrics.Timer(
             label: "actor_pool_call_duration_seconds", dimensions: dimensions, preferredDisplayUnit: .seconds)
+    }
+
+    /// Another thread may record an older count after a newer one, so each checks the count afterwards.
+    func recordWaitingCalls(_ count: () -> Int) {
+        var recorded: Int?
+        while case let present = count(), present != recorded {
+            waitingCalls.record(present)
+            recorded = present
+        }
     }
 
     func ended(after time: Interval) { callDuration.recordNanoseconds(time.nanoseconds) }

@@ -1,7 +1,6 @@
 // Takes calls out of a pool before their tasks have ended: when their callers leave, when their deadlines
 // pass, and when their actors do not start them.
 
-import Synchronization
 import TaskModel
 import Wire
 

@@ -1,5 +1,4 @@
 import Logging
-import Synchronization
 import TaskModel
 import Wire
 
@@ -72,7 +71,7 @@ struct PythonArguments {
     }
 
     /// The functions that make columns or rows of the keys of their first argument, unless they were named.
-    private static let unwarned = Mutex<Set<String>>([
+    private static let unwarned = ClientMutex<Set<String>>([
         "DataFrame", "Series", "OrderedDict", "from_dict", "from_pydict", "table", "agg", "concat",
     ])
 

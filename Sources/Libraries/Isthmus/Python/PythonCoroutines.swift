@@ -1,5 +1,3 @@
-import Synchronization
-
 // A call awaits its coroutine, but `asyncio.gather(f(), g())` needs the coroutines themselves. Swift
 // evaluates `asyncio.gather` first, then the arguments, then the call. So calls between these two moments do
 // not await.
@@ -8,7 +6,7 @@ import Synchronization
 /// function is called at once, so programs need not name it.
 @dynamicCallable public final class PythonCoroutineTaker {
     /// How many of these functions each Swift task is inside of.
-    private static let depths = Mutex<[Int: Int]>([:])
+    private static let depths = ClientMutex<[Int: Int]>([:])
 
     private let function: PythonObject
     private var task: Int?
@@ -29,7 +27,9 @@ import Synchronization
 
     private func endEvaluation() {
         guard let task = task.take() else { return }
-        Self.depths.withLock { $0[task] = $0[task].flatMap { $0 > 1 ? $0 - 1 : nil } }
+        outsideLocks {
+            PythonCoroutineTaker.depths.withLock { $0[task] = $0[task].flatMap { $0 > 1 ? $0 - 1 : nil } }
+        }
     }
 
     /// Calls the function.

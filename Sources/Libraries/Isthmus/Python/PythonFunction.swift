@@ -1,5 +1,3 @@
-import Synchronization
-
 /// A Swift closure that Python can call.
 ///
 ///     let cost = PythonFunction { (x: [Double]) in (x[0] - 3) * (x[0] - 3) }
@@ -27,9 +25,9 @@ public final class PythonFunction: Sendable {
     /// Empty if the parameters are positional only.
     let names: [String]
     let body: Body
-    let whenFreed = Mutex<[@Sendable () -> Void]>([])
+    let whenFreed = ClientMutex<[@Sendable () -> Void]>([])
 
-    deinit { for action in whenFreed.withLock({ $0 }) { action() } }
+    deinit { for action in whenFreed.withLock({ $0 }) { outsideLocks(action) } }
 
     private init(parameters: Int?, names: [String] = [], _ body: @escaping Body) {
         (self.parameters, self.names) = (parameters, names)

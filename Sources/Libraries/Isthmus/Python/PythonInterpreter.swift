@@ -1,5 +1,3 @@
-import Synchronization
-
 /// A Python process in the cluster, whose objects a Swift program uses through handles.
 ///
 ///     let python = client.python
@@ -14,7 +12,7 @@ public final class PythonInterpreter: Sendable {
     /// Not the client, which keeps its interpreter.
     private let lease: SessionLease
     private let taskOptions: TaskOptions
-    private let latestStart = Mutex<Promise<PythonProcess>?>(nil)
+    private let latestStart = ClientMutex<Promise<PythonProcess>?>(nil)
 
     init(_ lease: SessionLease, _ options: TaskOptions) {
         self.lease = lease

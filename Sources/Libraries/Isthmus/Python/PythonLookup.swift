@@ -1,5 +1,3 @@
-import Synchronization
-
 /// The reading of one attribute.
 ///
 /// `object.name` cannot suspend. So the next request to the process takes the reading along, and Python does
@@ -20,8 +18,10 @@ final class PythonLookup: Sendable {
     }
 
     deinit {
-        process.lookups.remove(CollectionOfOne(number))
-        process.release([number])
+        outsideLocks { [process, number] in
+            process.lookups.remove(CollectionOfOne(number))
+            process.release([number])
+        }
     }
 }
 
@@ -34,7 +34,7 @@ final class UnsentLookups: Sendable {
         init(_ lookup: PythonLookup) { (number, self.lookup) = (lookup.number, lookup) }
     }
 
-    private let entries = Mutex<[Int: Entry]>([:])
+    private let entries = ClientMutex<[Int: Entry]>([:])
 
     func add(_ lookup: PythonLookup) { entries.withLock { $0[lookup.number] = Entry(lookup) } }
 

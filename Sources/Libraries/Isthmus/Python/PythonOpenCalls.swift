@@ -17,7 +17,7 @@ final class PythonOpenCalls: Sendable {
         var thrown: [(callback: Int, error: any Error)] = []
     }
 
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
     private let changes = Atomic(0)
 
     /// Grows when a call begins and when it ends. While it stays the same, this program has changed no

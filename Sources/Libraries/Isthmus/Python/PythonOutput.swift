@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 import Wire
 
@@ -10,7 +9,7 @@ final class PythonOutput: Sendable {
     }
 
     private let endpoint: ServiceEndpoint
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
 
     init(_ endpoint: ServiceEndpoint) { self.endpoint = endpoint }
 

@@ -38,7 +38,7 @@ final class PythonProcess: Sendable {
     private let output: PythonOutput
     private let host: TaskHandle
     private let numbers = Atomic(PythonReference.firstFree)
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
 
     private static let entry = TaskFunction.python("isthmus_bridge.objects.entry:request")
 
@@ -77,13 +77,23 @@ final class PythonProcess: Sendable {
     }
 
     deinit {
-        lease.interpreters.withLock { $0[host.entry.id] = nil }
-        kill()
+        // The state and the calls have closures and errors of the user's.
+        let last = state.withLock { exchange(&$0, with: State()) }
+        outsideLocks { [lease, endpoint, calls, task = host.entry.id] in
+            lease.interpreters.withLock { $0[task] = nil }
+            if !last.hasEnded { PythonProcess.kill(at: endpoint) }
+            withExtendedLifetime(calls) {}
+        }
     }
 
     func kill() {
         guard end == nil else { return }
         ended(with: .closed)
+        Self.kill(at: endpoint)
+    }
+
+    private static func kill(at endpoint: ServiceEndpoint) {
+        // It fails only without a session, with which the actor has ended too.
         _ = try? endpoint.post("kill", [:], kind: .awaited) { _ in }
     }
 

@@ -1,5 +1,3 @@
-import Synchronization
-
 /// Orders the calls of a process that involve closures. Those that wait for a closure lie on top of each
 /// other on Python's stack, so only the last can go on, and there must not be many.
 final class PythonTurns: Sendable {
@@ -9,7 +7,7 @@ final class PythonTurns: Sendable {
         var change = Promise<Void>()
     }
 
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
 
     /// Waits until all earlier callers have left. Throws `CancellationError`.
     func enter() async throws {

@@ -1,7 +1,6 @@
 import Logging
 import Posix
 import SessionTransport
-import Synchronization
 import TaskModel
 import Wire
 import ZeroMQ

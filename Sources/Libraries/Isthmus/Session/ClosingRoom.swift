@@ -5,7 +5,6 @@
 // not want. Otherwise they stay, because the program may still ask for one that was passed to another task.
 
 import Posix
-import Synchronization
 
 extension ClientSession {
     /// Runs until it is cancelled.

@@ -1,5 +1,4 @@
 package import Logging
-package import Synchronization
 
 /// How an embedded cluster is started: a program that takes the arguments of `isthmus up`.
 package struct ClusterCommand: Sendable {
@@ -14,7 +13,7 @@ package struct ClusterCommand: Sendable {
     }
 
     /// Set before `main` in a program that links IsthmusEmbedded, which this module must not depend on.
-    package static let builtIn = Mutex<(@Sendable (Needs) async throws -> ClusterCommand)?>(nil)
+    package static let builtIn = ClientMutex<(@Sendable (Needs) async throws -> ClusterCommand)?>(nil)
 
     let words: [String]
     /// In addition to the variables of this process.

@@ -1,7 +1,6 @@
 import Dispatch
 import Logging
 import Posix
-import Synchronization
 import TaskModel
 
 extension Limits {
@@ -19,7 +18,7 @@ final class ClusterLog: Sendable {
     private let stream: FileDescriptor
     /// Nil: the log goes to this process's standard error.
     private let logger: Logger?
-    private let tail = Mutex<[UInt8]>([])
+    private let tail = ClientMutex<[UInt8]>([])
     private let reading = DispatchGroup()
 
     init(reading stream: consuming FileDescriptor, logger: Logger?) {

@@ -1,6 +1,5 @@
 import Logging
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 
@@ -18,8 +17,8 @@ final class DebugConsole: Sendable {
     }
 
     /// The clients of one program share its terminal.
-    private static let terminal = Mutex(())
-    private let inbox = Mutex((messages: [DebugMessage](), hasThread: false))
+    private static let terminal = ClientMutex(())
+    private let inbox = ClientMutex((messages: [DebugMessage](), hasThread: false))
 
     func take(_ message: DebugMessage, of session: ClientSession) {
         do {

@@ -1,7 +1,6 @@
 // Tasks name their function and their options by numbers. The scheduler is told to forget those that were
 // not used for long, and keeps them for the tasks that have them. So a client may use any number of both.
 
-import Synchronization
 import TaskModel
 import Wire
 

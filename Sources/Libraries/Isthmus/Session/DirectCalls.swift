@@ -1,7 +1,6 @@
 // The client's part of direct calls; see docs/internals/direct-calls.md.
 
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 

@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 import Wire
 
@@ -10,7 +9,7 @@ final class DriverOutput: Sendable {
         var offsets = [0, 0]
     }
 
-    private let positions = Mutex<[TaskID: Position]>([:])
+    private let positions = ClientMutex<[TaskID: Position]>([:])
 
     /// Asks the scheduler for the output of a driver that has started, until it has ended.
     func follow(_ entry: TaskEntry, in session: ClientSession) {

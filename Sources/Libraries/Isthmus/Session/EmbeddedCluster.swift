@@ -1,7 +1,6 @@
 import FoundationEssentials
 import Logging
 import Posix
-import Synchronization
 import TaskModel
 
 extension Limits {
@@ -36,7 +35,7 @@ final class EmbeddedCluster: Sendable {
     }
 
     private let launch: Launch
-    private let child: Mutex<Child>
+    private let child: ClientMutex<Child>
     let address: String
     /// The control socket.
     let control: String
@@ -83,7 +82,7 @@ final class EmbeddedCluster: Sendable {
         var started = Child()
         let ready = try Self.start(&started, launch)
         (address, control, dashboardURL) = (ready.address, ready.control, ready.dashboard ?? "")
-        child = Mutex(started)
+        child = ClientMutex(started)
     }
 
     /// Starting blocks until Python has started, so it must not run on a thread of the cooperative pool.

@@ -2,7 +2,6 @@
 // views and the handles of services go on. The handles of tasks know the old id, and reach nothing new.
 
 import Posix
-import Synchronization
 import TaskModel
 
 /// What a session keeps for the next one.

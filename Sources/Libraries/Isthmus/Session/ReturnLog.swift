@@ -2,7 +2,6 @@
 // were accepted, and perhaps more. The client keeps the rest of what it has written, and repeats it over the
 // new link. See "Returning clients" in docs/internals/wire-protocol.md.
 
-import Synchronization
 import TaskModel
 import Wire
 

@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 
 extension ClientSession {

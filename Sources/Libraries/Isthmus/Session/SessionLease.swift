@@ -1,7 +1,6 @@
 import MetricReports
 import Posix
 import SessionTransport
-import Synchronization
 import TaskModel
 
 /// Keeps a client's loop and its embedded cluster running. The client and the handles of its tasks hold
@@ -9,15 +8,22 @@ import TaskModel
 final class SessionLease: Sendable {
     let session: ClientSession
     /// The interpreters, held weakly, by the ids of their actors. In a batch, these would outlive the client.
-    let interpreters = Mutex<[TaskID: @Sendable () -> PythonProcess?]>([:])
-    private let thread: Mutex<OSThread?>
+    let interpreters = ClientMutex<[TaskID: @Sendable () -> PythonProcess?]>([:])
+    private let loop: LoopThread
     private let finished = Finished()
     /// A pool may release the last reference on a loop, which must not wait for itself.
     @TaskLocal private static var isOnLoop = false
 
+    /// It is a class, because a closure cannot take over a thread.
+    private final class LoopThread: Sendable {
+        let thread: ClientMutex<OSThread?>
+
+        init(_ thread: consuming OSThread) { self.thread = ClientMutex(consume thread) }
+    }
+
     /// Notifies all callers that wait for the end of the loop.
     private final class Finished: Sendable {
-        private let state = Mutex((isOver: false, waiters: [Waiter<Void>]()))
+        private let state = ClientMutex((isOver: false, waiters: [Waiter<Void>]()))
 
         func wait(_ waiter: Waiter<Void>) {
             let isOver = state.withLock { state in
@@ -44,7 +50,7 @@ final class SessionLease: Sendable {
         let finished = finished
         self.session = session
         do {
-            thread = try Mutex(
+            loop = try LoopThread(
                 OSThread(name: "isthmus-client") {
                     Self.$isOnLoop.withValue(true) {
                         do throws(IsthmusError) {
@@ -63,11 +69,13 @@ final class SessionLease: Sendable {
     }
 
     deinit {
-        MetricReporter.shared.close(for: session)
-        session.streams.close()
-        session.requestClose()
-        guard let thread = thread.withLock({ $0.take() }) else { return }
-        if Self.isOnLoop { thread.detach() } else { thread.join() }
+        outsideLocks { [session, loop] in
+            MetricReporter.shared.close(for: session)
+            session.streams.close()
+            session.requestClose()
+            guard let thread = loop.thread.withLock({ $0.take() }) else { return }
+            if SessionLease.isOnLoop { thread.detach() } else { thread.join() }
+        }
     }
 
     /// Waits until the loop has ended, and returns why; nil if the Swift task is cancelled.

@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 import Wire
 
@@ -33,7 +32,7 @@ final class TaskEntry: Sendable {
 
     let id: TaskID
     private let call: CheckedCall
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
 
     init(id: TaskID, _ call: CheckedCall) { (self.id, self.call) = (id, call) }
 
@@ -153,7 +152,10 @@ final class TaskHandle: Sendable {
         self.lease = lease
     }
 
-    deinit { if ticket == nil { session.abandon(entry.id) } }
+    deinit {
+        guard ticket == nil else { return }
+        outsideLocks { [session, id = entry.id] in session.abandon(id) }
+    }
 
     /// The id of its task; nil while a call of a pool has none.
     var task: TaskID? { if let ticket { ticket.task } else { entry.id } }

@@ -3,7 +3,6 @@
 // later, because the cancelled Swift task has its own handles until it has unwound.
 
 import Posix
-import Synchronization
 import TaskModel
 
 /// The place of an unfinished task in its graph.

@@ -1,5 +1,3 @@
-import Synchronization
-
 /// Passes one value to one `await`. The value may be given before or after the wait begins, but only once.
 final class Waiter<Value: Sendable>: Sendable {
     private enum State {
@@ -9,7 +7,7 @@ final class Waiter<Value: Sendable>: Sendable {
         case taken
     }
 
-    private let state = Mutex(State.idle)
+    private let state = ClientMutex(State.idle)
 
     /// Returns false if a value was given before.
     @discardableResult
@@ -25,7 +23,7 @@ final class Waiter<Value: Sendable>: Sendable {
             case .given, .taken: return (false, nil)
             }
         }
-        continuation?.resume(returning: value)
+        if let continuation { outsideLocks { continuation.resume(returning: value) } }
         return first
     }
 

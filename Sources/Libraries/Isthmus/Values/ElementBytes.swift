@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 import Wire
 
@@ -8,7 +7,7 @@ import Wire
 /// Unchecked because the protocols of numbers do not require `Sendable`. Only the bytes are ever read.
 private final class ElementBytes<Element: BitwiseCopyable>: AnyElementBytes, @unchecked Sendable {
     private let elements: [Element]
-    private let made = Mutex<[UInt8]?>(nil)
+    private let made = ClientMutex<[UInt8]?>(nil)
 
     init(_ elements: [Element]) { self.elements = elements }
 

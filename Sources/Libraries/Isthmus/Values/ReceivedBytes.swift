@@ -1,7 +1,6 @@
 import ExecutorRuntime
 import FoundationEssentials
 import Posix
-import Synchronization
 import Wire
 import ZeroMQ
 
@@ -21,7 +20,7 @@ final class ReceivedBytes: ByteOwner {
     }
 
     private let memory: Memory
-    private let made = Mutex<[Range<Int>: Data]>([:])
+    private let made = ClientMutex<[Range<Int>: Data]>([:])
 
     /// Of a segment, only the mapping is kept, so that values do not use up descriptors.
     init(_ part: MessagePart) { memory = part.segment.map { .mapping($0.mapping) } ?? .message(part) }

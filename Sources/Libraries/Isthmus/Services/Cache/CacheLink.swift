@@ -1,7 +1,6 @@
 import CacheCore
 import CacheWire
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 
@@ -26,7 +25,7 @@ final class CacheLink: Sendable {
     }
 
     /// The ids of this process that have no open request, with their last sequence numbers.
-    private static let idle = Mutex<[(client: UInt64, sequence: UInt64)]>([])
+    private static let idle = ClientMutex<[(client: UInt64, sequence: UInt64)]>([])
     private static let relayRoute = randomUInt64()
 
     let name: String
@@ -34,7 +33,7 @@ final class CacheLink: Sendable {
     private let timeout: Interval
     /// Nil for a handle that a task has got as an argument.
     private let owner: Client?
-    private let route = Mutex<Route?>(nil)
+    private let route = ClientMutex<Route?>(nil)
 
     init(_ name: String, settings: ServiceArguments, timeout: Interval, of client: Client?) {
         (self.name, self.settings, self.timeout, owner) = (name, settings, timeout, client)

@@ -1,6 +1,5 @@
 import CacheCore
 import Posix
-import Synchronization
 import TaskModel
 
 extension Limits {
@@ -28,11 +27,11 @@ final class CacheMemory: Sendable {
         var writes = 0
     }
 
-    private static let all = Mutex<[CacheID: CacheMemory]>([:])
+    private static let all = ClientMutex<[CacheID: CacheMemory]>([:])
 
     let id: CacheID
     let consistency: Consistency
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
 
     private init(_ id: CacheID, _ consistency: Consistency) {
         self.id = id

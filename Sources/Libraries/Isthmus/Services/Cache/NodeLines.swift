@@ -2,7 +2,6 @@ import CacheCore
 import CacheWire
 import Posix
 import SessionTransport
-import Synchronization
 import TaskModel
 
 /// The line to a node has ended, or could not be made.
@@ -29,7 +28,7 @@ final class NodeLines {
         init(to node: NodeID) throws { line = try CacheLine(to: node) }
     }
 
-    private static let shared = Mutex<Mailbox<Sending>?>(nil)
+    private static let shared = ClientMutex<Mailbox<Sending>?>(nil)
 
     /// The answer fails with `LineEnded`.
     static func send(_ request: CacheRequest, to node: NodeID) throws -> Promise<Answer> {
@@ -53,9 +52,9 @@ final class NodeLines {
     }
 
     private final class Handed: Sendable {
-        let poller: Mutex<Poller?>
+        let poller: ClientMutex<Poller?>
 
-        init(_ poller: consuming sending Poller?) { self.poller = Mutex(poller) }
+        init(_ poller: consuming sending Poller?) { self.poller = ClientMutex(poller) }
     }
 
     private let mailbox: Mailbox<Sending>

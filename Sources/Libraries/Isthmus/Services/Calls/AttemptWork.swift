@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 
 /// What the tasks of this process have sent to services and is not confirmed yet. The outcome of a task
@@ -16,8 +15,8 @@ enum AttemptWork {
         var failures: [@Sendable () -> (any Error)?] = []
     }
 
-    private static let attempts = Mutex<[AttemptID: Work]>([:])
-    private static let endings = Mutex<[AttemptID: [String: @Sendable () -> Void]]>([:])
+    private static let attempts = ClientMutex<[AttemptID: Work]>([:])
+    private static let endings = ClientMutex<[AttemptID: [String: @Sendable () -> Void]]>([:])
 
     /// Makes the outcome of `attempt` wait for `promise`. Does nothing outside of tasks.
     ///

@@ -1,7 +1,6 @@
 // The calls of a session to the services of its scheduler. See docs/internals/services.md.
 
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 

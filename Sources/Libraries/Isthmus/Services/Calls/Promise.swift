@@ -17,7 +17,7 @@ package final class Promise<Value: Sendable>: Sendable {
         var observers: [@Sendable (Outcome) -> Void] = []
     }
 
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
     private let logsFailure: Bool
 
     /// - Parameter logsFailure: whether to log a failure if `result` is never read.
@@ -28,7 +28,7 @@ package final class Promise<Value: Sendable>: Sendable {
         resolve(.failure(error))
     }
 
-    deinit { if logsFailure, let unseenFailure { logUnseen(unseenFailure) } }
+    deinit { if logsFailure, let error = unseenFailure { outsideLocks { logUnseen(error) } } }
 
     var isDone: Bool { state.withLock { $0.result != nil } }
 
@@ -117,7 +117,7 @@ private final class Countdown: Sendable {
     init(_ count: Int) { self.count = Atomic(count) }
 }
 
-private let nextUnseenWarning = Mutex<Instant?>(nil)
+private let nextUnseenWarning = ClientMutex<Instant?>(nil)
 
 private func logUnseen(_ error: any Error) {
     let now = MonotonicClock.now

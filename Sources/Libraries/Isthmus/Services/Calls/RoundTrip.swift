@@ -1,12 +1,11 @@
 import Posix
-import Synchronization
 import TaskModel
 
 /// Measures the link of a consumer with calls that are answered at once. The wait for a message cannot tell
 /// a slow link from an empty queue.
 struct RoundTrip {
     private final class Estimate: Sendable {
-        let time = Mutex(Interval.zero)
+        let time = ClientMutex(Interval.zero)
     }
 
     private let estimate = Estimate()

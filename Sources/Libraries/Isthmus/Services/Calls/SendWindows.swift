@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 
 /// Bounds the unconfirmed messages of each queue and topic. They are separate, so that a full queue holds
@@ -13,7 +12,7 @@ final class SendWindows: Sendable {
         var isFull: Bool { calls >= Limits.unconfirmedCallsMax || bytes >= Limits.unconfirmedBytesMax }
     }
 
-    private let uses = Mutex<[String: Use]>([:])
+    private let uses = ClientMutex<[String: Use]>([:])
 
     /// Counts a call. Suspends first while the window is full.
     nonisolated(nonsending) func enter(_ key: String, bytes: Int, _ session: ClientSession) async throws {

@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 import Wire
 
@@ -21,7 +20,7 @@ final class ServiceStream<Item: Sendable>: Sendable {
         var arrival: Promise<Void>?
     }
 
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
     private let session: ClientSession
     private let giveBack: (@Sendable ([Item]) -> Void)?
 

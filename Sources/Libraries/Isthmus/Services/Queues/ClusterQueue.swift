@@ -1,5 +1,4 @@
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 
@@ -7,7 +6,7 @@ import Wire
 final class ClusterQueue: QueueTransport {
     private let plainEndpoint: ServiceEndpoint
     /// The settings that this handle has given, and the session through which it did.
-    private let configured = Mutex<(settings: ServiceArguments, session: SessionID)?>(nil)
+    private let configured = ClientMutex<(settings: ServiceArguments, session: SessionID)?>(nil)
 
     init(endpoint: ServiceEndpoint) { plainEndpoint = endpoint }
 

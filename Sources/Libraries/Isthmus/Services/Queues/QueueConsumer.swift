@@ -48,8 +48,10 @@ final class QueueReader<Value: Codable & Sendable> {
     }
 
     deinit {
-        source?.close()
-        if !skipped.isEmpty { queue.handle.giveBack(skipped, Rejection(isUnread: true)) }
+        outsideLocks { [source, skipped, queue] in
+            source?.close()
+            if !skipped.isEmpty { queue.handle.giveBack(skipped, Rejection(isUnread: true)) }
+        }
     }
 
     nonisolated(nonsending) func next(within timeout: Duration?) async throws -> QueueMessage<Value>? {

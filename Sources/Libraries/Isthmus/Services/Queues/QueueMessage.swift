@@ -73,7 +73,9 @@ final class MessageHold: Sendable {
 
     deinit {
         guard take() else { return }
-        queue.giveBack([id], Rejection(reason: "its consumer dropped it without ack or nack"))
+        outsideLocks { [queue, id] in
+            queue.giveBack([id], Rejection(reason: "its consumer dropped it without ack or nack"))
+        }
     }
 
     func take() -> Bool { isHeld.exchange(false, ordering: .relaxed) }

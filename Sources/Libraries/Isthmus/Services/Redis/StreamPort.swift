@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 import Wire
 
@@ -77,7 +76,7 @@ final class StreamLanes: Sendable {
         let finished = Promise<Void>()
     }
 
-    private let state = Mutex((inboxes: [String: Inbox](), isClosed: false))
+    private let state = ClientMutex((inboxes: [String: Inbox](), isClosed: false))
 
     var isClosed: Bool { state.withLock { $0.isClosed } }
 

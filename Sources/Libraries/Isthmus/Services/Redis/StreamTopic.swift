@@ -34,7 +34,7 @@ private final class StreamSubscriber: TopicSource {
 
     let number = streamNumbers.add(1, ordering: .relaxed).newValue
     private let port: StreamPort
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
 
     init(_ port: StreamPort) { self.port = port }
 

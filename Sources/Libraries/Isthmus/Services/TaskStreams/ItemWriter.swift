@@ -1,6 +1,5 @@
 import Dispatch
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 
@@ -27,14 +26,14 @@ final class ItemWriter: Sendable {
     }
 
     private let endpoint: ServiceEndpoint
-    private let state: Mutex<State>
+    private let state: ClientMutex<State>
     /// The number of items that the reader has from earlier attempts.
     let delivered: Int
 
     init(_ client: Client, _ name: String) async throws {
         endpoint = ServiceEndpoint(client, "streams", name).bound
         delivered = try await Self.sync(endpoint, within: nil)
-        state = Mutex(State(first: delivered))
+        state = ClientMutex(State(first: delivered))
     }
 
     /// - Parameter bytes: what the item counts against `Limits.unreadBytesMax`.

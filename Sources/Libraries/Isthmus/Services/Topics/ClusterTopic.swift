@@ -1,4 +1,3 @@
-import Synchronization
 import Wire
 
 /// A topic in the scheduler, which is used over the client's session.
@@ -31,7 +30,7 @@ private final class ClusterSubscriber: TopicSource {
 
     private let stream: ServiceStream<Item>
     /// The time that the reader takes is not measured: a subscriber takes nothing from others.
-    private let prefetch = Mutex(Prefetch())
+    private let prefetch = ClientMutex(Prefetch())
 
     init(_ endpoint: ServiceEndpoint, holdsPublishersBack: Bool) throws {
         stream = try ServiceStream(
