@@ -67,6 +67,20 @@ check(
     lambda: pandas.option_context("display.width", 7), lambda: joblib.parallel_config(n_jobs=3),
 )
 assert copies.reply(weights.bfloat16())[1].tolist() == [[1]]
+
+import asyncio
+from isthmus_bridge.executors.objects import overlaps, runners
+async def infer():
+    await asyncio.sleep(0)
+    with torch.no_grad():
+        await asyncio.sleep(0)
+        await asyncio.sleep(0)
+    await asyncio.sleep(0)
+warned = []
+for _ in runners.Job(infer(), scopes.ROOT, None, None).__await__():
+    overlaps.note_call()
+    warned.append((bool(overlaps.with_modes), "mode" in overlaps._warned))
+assert warned == [(False, False), (True, True), (True, True), (False, True)], warned
 """
 
 

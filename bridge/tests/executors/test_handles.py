@@ -30,12 +30,14 @@ class Swift:
 
     def __init__(self, executor):
         self.executor, self.numbers = executor, itertools.count(5)
+        self.errors = ""
         executor.call(start)
 
     def send(self, target, path, *args, flags=WANTS_VALUE, block=0, task=1, number=None):
         self.last = number or next(self.numbers)
         head = struct.pack("<6q", self.last, flags, target, block, task, 0)
         outcome = self.executor.call(request, head, path, *args, result=driver.NEUTRAL)
+        self.errors += outcome.stderr
         if outcome.status != driver.VALUE:
             raise RuntimeError(outcome.traceback)
         return neutral.unpack(outcome.value())
@@ -69,14 +71,14 @@ class Swift:
     def answer(self, call):
         return self.send(VERBS, "returned", None, flags=IS_ANSWER, number=call)
 
-    def enter(self, source):
+    def enter(self, source, **where):
         """Returns the number of the block, and a function that leaves it."""
         block = next(self.numbers)
-        self.send(NAMES, "eval", source, flags=0)
-        self.send(VERBS, "Context", ["object", self.last], self.last, block, [[0]], flags=HAS_PLACES)
+        self.send(NAMES, "eval", source, flags=0, **where)
+        self.send(VERBS, "Context", ["object", self.last], self.last, block, [[0]], flags=HAS_PLACES, **where)
         context = self.last
-        self.send(context, "enter", flags=0)
-        return block, lambda: self.send(context, "leave", None)
+        self.send(context, "enter", flags=0, **where)
+        return block, lambda: self.send(context, "leave", None, **where)
 
 
 @pytest.fixture(scope="module")
@@ -242,3 +244,68 @@ def test_a_closure_is_bound_like_a_function(swift, member, use, is_variadic):
     call, _, forms = swift.until_closure(use)
     swift.answer(call)
     assert [type(one) is int and one for one in forms] == expected
+
+
+OVERLAP = "isthmus: this interpreter was called by one Swift task while"
+TRANSACTIONS = """
+import asyncio, contextlib, decimal, sqlite3, warnings
+warnings.simplefilter("ignore")
+db = sqlite3.connect(":memory:")
+@contextlib.contextmanager
+def transact():
+    with db: yield
+def inside(closure):
+    with db:
+        try: closure()
+        except KeyError: pass
+def outside(closure):
+    with db: pass
+    try: closure()
+    finally: pass
+"""
+
+
+@pytest.fixture
+def unwarned(swift):
+    """An interpreter warns once, and other tests have had their turn."""
+    swift.run("import isthmus_bridge.executors.objects.overlaps as overlaps; overlaps._warned.clear()")
+    swift.run(TRANSACTIONS)
+    swift.errors = ""
+    return swift
+
+
+@pytest.mark.parametrize(("manager", "name"), [("db", "sqlite3.Connection"), ("transact()", ".transact")])
+def test_a_call_during_the_block_of_another_task_warns_once(unwarned, manager, name):
+    swift = unwarned
+    block, leave = swift.enter(manager)
+    swift.run("db.execute('select 1')", block=block, task=2)
+    inner, leave_inner = swift.enter("contextlib.nullcontext()", block=block)
+    swift.run("db.execute('select 1')", block=inner)
+    leave_inner()
+    assert swift.errors == ""
+    for _ in range(2):
+        swift.run("db.execute('select 1')", task=3)
+    leave()
+    assert swift.errors.count(OVERLAP) == 1
+    assert f"{name} was open" in swift.errors
+    assert "lock.with" in swift.errors
+
+
+@pytest.mark.parametrize("manager", ["decimal.localcontext()", "warnings.catch_warnings()"])
+def test_a_block_whose_state_is_kept_apart_causes_no_warning(unwarned, manager):
+    _, leave = unwarned.enter(manager)
+    unwarned.run("pass", task=2)
+    leave()
+    assert unwarned.errors == ""
+
+
+@pytest.mark.parametrize(("function", "count"), [("inside", 1), ("outside", 0)])
+def test_a_call_warns_while_another_waits_for_a_closure_inside_a_block(unwarned, function, count):
+    swift = unwarned
+    call, body, _ = swift.pass_closure(function)
+    swift.run("db.execute('select 1')", **body)
+    assert swift.errors == ""
+    for _ in range(2):
+        swift.run("db.execute('select 1')", task=2)
+    swift.answer(call)
+    assert swift.errors.count(OVERLAP) == count

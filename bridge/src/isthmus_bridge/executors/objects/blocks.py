@@ -9,7 +9,16 @@ import warnings
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.cancellation import TaskCancelled
-from isthmus_bridge.executors.objects import awaitables, awaiting, locks, running_loop, scopes, table, thrown
+from isthmus_bridge.executors.objects import (
+    awaitables,
+    awaiting,
+    locks,
+    overlaps,
+    running_loop,
+    scopes,
+    table,
+    thrown,
+)
 from isthmus_bridge.executors.objects.limits import LOCK_POLL_SECONDS
 from isthmus_bridge.executors.objects.settings import Snapshot
 
@@ -44,6 +53,7 @@ class Context:
         self._number, self._owns_outer = number, owns_outer
         self._outer = self._scope = scopes.present()
         self._runner: Runner | None = None
+        self._shared_name: str | None = None
         self._is_open = self._is_entered = False
         self._answer: bool | Exception = False
 
@@ -52,6 +62,10 @@ class Context:
         is_generator = isinstance(self._manager, contextlib._GeneratorContextManagerBase)
         maker = getattr(self._manager, "func", None) if is_generator else type(self._manager)
         package = running_loop.package_of(maker)
+        self._shared_name = overlaps.name_if_shared(maker)
+        # A lock waits for the other task, and an asynchronous manager may do so.
+        if self._shared_name and self._lock is None and not self._is_asynchronous:
+            overlaps.note_call()
         own = self._take_back() if f"{package}.{type(self._manager).__name__}" in _EAGER else []
         self._is_open = True
         if self._number and scopes.is_main_thread():
@@ -109,6 +123,8 @@ class Context:
             return value
         if self._lock is not None:
             locks.entered[self._scope] = self._lock
+        if self._shared_name:
+            overlaps.watched[self._scope] = self._shared_name
         self._scope.note_changes()
         self._scope.owns_globals = isinstance(
             self._manager, (contextlib.ExitStack, contextlib.AsyncExitStack)
@@ -167,4 +183,5 @@ class Context:
             self._runner.close()
         if self._scope is not self._outer:
             locks.entered.pop(self._scope, None)
+            overlaps.watched.pop(self._scope, None)
             self._scope.close()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import builtins
 import operator
 import sys
-from types import BuiltinFunctionType, MethodType
+from types import BuiltinFunctionType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any
 
 import _isthmus
@@ -17,6 +17,7 @@ from isthmus_bridge.executors.objects import (
     awaiting,
     copies,
     locks,
+    overlaps,
     recipes,
     running_loop,
     scopes,
@@ -42,6 +43,7 @@ OWNS_BLOCK, KEEPS_COROUTINE, IS_FOR_TAKER, TAKES_COROUTINES = 16, 32, 64, 128
 _HEAD_WORDS = 6
 _AS_IT_IS = object()
 _NO_KEYWORDS: dict[str, Any] = {}
+_PREPARING = (verbs.same, verbs.import_module, verbs.Context, verbs.resume, verbs.recover)
 
 
 class PythonInterpreter:
@@ -220,6 +222,8 @@ class _Request:
         owner = function.__self__ if type(function) in (BuiltinFunctionType, MethodType) else None
         if type(owner) in locks.OWNED and function.__name__ in locks.TAKING:
             return locks.acquire(owner, self._caller, args, kwargs)
+        if (len(scopes.opened) > 1 or overlaps.with_modes) and not _only_prepares(function, owner):
+            overlaps.note_call()
         if (args or kwargs) and not is_verb and type(function) is not BuiltinFunctionType:
             args, kwargs = (
                 _bind_around(handles, function, args, kwargs)
@@ -246,6 +250,16 @@ class _Request:
         elif flags & IS_FOR_TAKER:
             table.unused[self.number] = True
         return value
+
+
+def _only_prepares(function: Any, owner: Any) -> bool:
+    """Whether this is a request by which a task finds a lock and waits for it, or leaves a block."""
+    return (
+        type(owner) is verbs.Context
+        or any(function is one for one in _PREPARING)
+        # Generated bindings check the class of an object, and make arguments, in calls of their own.
+        or (type(function) is FunctionType and function.__module__ == "isthmus_bridge.bindings.runtime")
+    )
 
 
 def _needs_scope(function: Any, owner: Any) -> bool:

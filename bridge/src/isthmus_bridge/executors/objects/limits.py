@@ -35,3 +35,6 @@ LOCK_WAIT_SECONDS = 2.0
 
 CALLERS_KEPT_MAX = 4096
 """The Swift tasks whose asyncio tasks are kept, at some 3 KB each. Swift does not say when a task ends."""
+
+WITH_PLACES_KEPT_MAX = 1024
+"""The places in code of which it is kept whether they are inside a `with`. Finding out reads a function."""

@@ -168,6 +168,11 @@ def _of_decimal(variables: Context) -> Iterator[Setting]:
     yield Setting(id(context), lambda: (*_read_decimal(context), *context.traps.copy().values()), write)
 
 
+def torch_modes() -> tuple[Any, ...]:
+    """The present modes of PyTorch; none if it is not imported."""
+    return tuple(one.read() for one in _of_torch()) if "torch" in sys.modules else ()
+
+
 _inference: list[Any] = []
 
 
