@@ -30,6 +30,9 @@ def of_pandas(frame: Any, columns: dict[str, Any], shown: dict[int, Any]) -> Des
         levels.append({"column": str(shown[number]), **_about(level)} if number in shown else _whole(level))
     types = {name: _type(column) for name, column in columns.items()}
     axes = {"rows": levels, "columns": _whole(frame.columns), "count": len(index)}
+    if frame.attrs:
+        axes["attrs"] = [[key, value] for key, value in frame.attrs.items() if is_exact([key, value])]
+        axes["lost_attrs"] = [repr(key) for key, value in frame.attrs.items() if not is_exact([key, value])]
     return {"types": types, "axes": axes}
 
 

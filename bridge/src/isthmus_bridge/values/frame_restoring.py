@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import math
+import warnings
 from datetime import timedelta, timezone
 from typing import Any
 
@@ -75,6 +76,10 @@ class _Restorer:
         if levels:
             result.index = levels[0] if len(levels) == 1 else pandas.MultiIndex.from_arrays(levels)
         result.columns = self._titles(list(made), self._whole(axes["columns"]))
+        result.attrs.update(axes.get("attrs", ()))
+        if lost := axes.get("lost_attrs"):
+            text = f"a frame returns from Swift without its attrs {', '.join(lost)}, which are not plain data"
+            warnings.warn(f"{text}: pass them beside the frame", RuntimeWarning, stacklevel=1)
         return result
 
     def _titles(self, names: list[str], before: Any) -> Any:
