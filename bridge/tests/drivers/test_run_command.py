@@ -1,6 +1,7 @@
 """`isthmus run`. What holds for all engines is tested with Celery, which starts fastest."""
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -91,6 +92,25 @@ def test_ctrl_c_reaches_the_program_and_no_local_change_is_overwritten(run, tmp_
         assert words in errors
     kept = {name: (tmp_path / name).read_text() for name in ("model", "notes", "big", "model.isthmus-1")}
     assert kept == {"model": "edited", "notes": "edited", "big": "local", "model.isthmus-1": "saved\n"}
+
+
+@celery_only
+@pytest.mark.parametrize("is_detached", [False, True])
+def test_only_sent_links_are_followed_and_one_failure_costs_no_other_file(run, tmp_path, is_detached):
+    folder, long = tmp_path / "project", "n" * 250
+    fill(tmp_path, {"system/python": "system", "data/in": "rows", f"project/{long}": "local"})
+    (folder / ".venv").symlink_to("../system")
+    (folder / "data").symlink_to("../data")
+    # The suffix for the program's version makes the long name too long.
+    script = f"mkdir .venv; echo new | tee .venv/python {long} data/out z"
+    done = finished([*run, *["--detach"] * is_detached, "--exclude", long, "--", "sh", "-c", script], folder)
+    if is_detached:
+        done = finished([*run, "--attach", done.stdout.decode().strip()], folder)
+    assert content(tmp_path / "system") == {"python": b"system"}
+    assert {(folder / name).read_text() for name in (".venv.isthmus-1/python", "data/out", "z")} == {"new\n"}
+    assert (done.returncode, (tmp_path / "data/out").exists()) == (1, True)
+    place = re.search(r"The rest is in (.*) on ", done.stderr.decode())[1]
+    assert Path(place, long).read_text() == "new\n"
 
 
 @celery_only

@@ -51,6 +51,7 @@ class Program:
         self._input = b""
         self._has_ended = False
         self._batches: Iterator[list[written.Piece]] = written.batches(tenants.folder)
+        self._has_left_files = False
 
     def exchange(self, signals: Sequence[int], given: bytes | None) -> Exchange:
         """Pass on signals and input, and wait a moment for output. Empty input is its end."""
@@ -86,11 +87,15 @@ class Program:
 
     def changes(self) -> list[written.Piece]:
         """The next changes of the folder; empty after the last."""
-        return next(self._batches, [])
+        batch = next(self._batches, [])
+        self._has_left_files |= any(kind == "other" for kind, *_ in batch)
+        return batch
 
     def give_up_changes(self) -> None:
         """The client has stored them."""
-        run_folder.give_up(tenants.folder)
+        # Clients of 0.4 say so also if a file could not be read here.
+        if not self._has_left_files:
+            run_folder.give_up(tenants.folder)
 
     def _write(self) -> None:
         try:

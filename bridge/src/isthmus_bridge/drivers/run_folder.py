@@ -14,6 +14,7 @@ import os
 import re
 import shutil
 import socket
+import stat
 import tempfile
 import time
 from pathlib import Path
@@ -26,11 +27,25 @@ from isthmus_bridge.runtime.shipping.modules import EMPTY, MODULES, WORKING
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-__all__ = ["Changes", "assign", "changes", "create", "digest_of", "find", "give_up", "outside", "sent"]
+__all__ = [
+    "Changes",
+    "assign",
+    "changes",
+    "create",
+    "digest_of",
+    "find",
+    "give_up",
+    "outside",
+    "sent",
+    "sent_folders",
+]
 
 _PREFIX: Final = "run-"
 _SENT: Final = "sent.json"
-"""Has the digest and the stamp of each file of `WORKING`. Ray's workers use a folder only if it has this."""
+"""Has the digest and the stamp of each file of `WORKING`. Ray's workers use a folder only if it has this.
+
+A name that ends in a slash is a folder. It has no digest, and the content of its `EMPTY` in place of a stamp.
+"""
 _IDLE: Final = "idle"
 """Made when the folder is first seen without a lock. Has the size of a folder to keep, and else nothing."""
 _FETCHED: Final = "fetched"
@@ -43,7 +58,7 @@ class Changes(NamedTuple):
     """How `WORKING` differs from what the client has sent. The names are relative to it."""
 
     written: list[str]
-    """Also new folders that are empty, and whatever is neither a file nor a folder."""
+    """Also new folders that are empty, what cannot be read, and whatever is neither a file nor a folder."""
     removed: list[str]
 
 
@@ -60,7 +75,7 @@ def create(files: Mapping[str, folders.File]) -> str:
         path = root / name
         path.parent.mkdir(parents=True, exist_ok=True)
         if path.name == EMPTY:
-            listed[f"{path.parent.relative_to(root)}/"] = ["", ""]
+            listed[f"{path.parent.relative_to(root)}/"] = ["", os.fsdecode(content)]
             continue
         with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o777 if is_executable else 0o666), "wb") as file:
             file.write(content)
@@ -108,6 +123,13 @@ def sent(root: str) -> dict[str, str]:
     return {name: digest for name, (digest, _) in _listed(root).items() if digest}
 
 
+def sent_folders(root: str) -> dict[str, str]:
+    """Each folder that the client has sent in `WORKING`, with the content of its `EMPTY` if it had one."""
+    listed = _listed(root)
+    found = {str(above): "" for name in listed for above in Path(name).parents}
+    return found | {str(Path(name)): origin for name, (digest, origin) in listed.items() if not digest}
+
+
 def _listed(root: str) -> dict[str, list[str]]:
     listed: dict[str, list[str]] = json.loads(Path(root, _SENT).read_text())
     return listed
@@ -130,17 +152,30 @@ def _stamp(path: Path) -> str:
 def changes(root: str) -> Changes:
     """See `Changes`. The caches of Python do not count."""
     listed, working, written = _listed(root), Path(root, WORKING), []
-    known = {str(above) for name in listed for above in Path(f"{name}x").parents} | {"."}
+    known = {".", *sent_folders(root)}
+    unreadable = set()
     for path in _leaves(working):
         name = str(path.relative_to(working))
-        digest, stamp = listed.pop(name, ("", "")) if path.is_file() else ("", "")
-        # Something that was deployed may remove files meanwhile.
-        with contextlib.suppress(FileNotFoundError):
-            if path.is_dir() and name in known:
-                continue
+        try:
+            mode = path.lstat().st_mode
+            if stat.S_ISDIR(mode):
+                # It is a leaf because it is empty, or because this fails.
+                os.listdir(path)
+                if name in known:
+                    continue
+            digest, stamp = listed.pop(name, ("", "")) if os.path.isfile(path) else ("", "")
             if not digest or (stamp != _stamp(path) and digest != digest_of(path)):
                 written.append(name)
-    return Changes(sorted(written), sorted(name for name, (digest, _) in listed.items() if digest))
+        except FileNotFoundError:
+            # Something that was deployed may remove files meanwhile.
+            continue
+        except OSError:
+            written.append(name)
+            unreadable.add(Path(name))
+    # What cannot be seen must not count as removed, or the client would remove its original.
+    missing = (Path(name) for name, (digest, _) in listed.items() if digest)
+    removed = [str(path) for path in missing if unreadable.isdisjoint([path, *path.parents])]
+    return Changes(sorted(written), sorted(removed))
 
 
 def outside(root: str) -> list[str]:
@@ -150,12 +185,21 @@ def outside(root: str) -> list[str]:
 
 
 def _leaves(top: Path) -> Iterator[Path]:
-    for folder, inner, names in os.walk(top):
+    unreadable: list[OSError] = []
+    for folder, inner, names in os.walk(top, onerror=unreadable.append):
         if not inner and not names:
             yield Path(folder)
         inner[:] = [name for name in inner if name != "__pycache__"]
         yield from (Path(folder, name) for name in names)
         yield from (Path(folder, name) for name in inner if os.path.islink(os.path.join(folder, name)))
+    yield from (Path(error.filename) for error in unreadable)
+
+
+def _size(path: Path) -> int:
+    try:
+        return path.lstat().st_size
+    except OSError:
+        return 0
 
 
 def _remove_unused() -> None:
@@ -199,7 +243,7 @@ def _idle_since(root: Path) -> tuple[float, int | None]:
     mark = root / _IDLE
     if not mark.exists():
         is_changed = (root / _SENT).exists() and any((*changes(str(root)), outside(str(root))))
-        mark.write_text(str(sum(one.lstat().st_size for one in _leaves(root))) if is_changed else "")
+        mark.write_text(str(sum(map(_size, _leaves(root)))) if is_changed else "")
     text = mark.read_text()
     return mark.stat().st_mtime, int(text) if text else None
 

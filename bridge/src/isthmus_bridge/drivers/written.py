@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import os
 import socket
 import stat
+import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, Literal
 
 from isthmus_bridge.drivers import limits, run_folder
-from isthmus_bridge.runtime.shipping.modules import WORKING
+from isthmus_bridge.runtime.shipping.modules import EMPTY, WORKING
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["NOTICE", "Piece", "batches", "contents", "notice", "of_task"]
+__all__ = ["HEADER", "NOTICE", "Piece", "batches", "contents", "notice", "of_task"]
 
 NOTICE: Final = "isthmus: this driver "
 """Begins a line of standard error that clients show even if they do not forward output."""
@@ -25,6 +27,18 @@ Piece = tuple[Kind, str, str, bytes]
 
 A "file" or "program" ends the content that parts have begun. "private" comes before that of a file which only
 its owner may read. "emptied" is a folder that was removed. The content of "outside" says where that is.
+
+"other" is an entry that stays on this machine, also if parts of it have come. Its content says why. If it
+cannot be read, the number of the error stands in place of the digest.
+
+No kind can be added, because clients of 0.4 take an unknown one for a file.
+"""
+
+HEADER: Final[tuple[Kind, str]] = ("emptied", EMPTY)
+"""The kind and the name of the first piece. Clients of 0.4 find no such folder, and so they ignore it.
+
+Its content is JSON: `place` says where the driver's folder is, and `folders` has those of
+`run_folder.sent_folders` that lead to a written name.
 """
 
 
@@ -51,8 +65,28 @@ def of_task(task: str) -> Iterator[list[Piece]]:
 def contents(task: str) -> dict[str, bytes]:
     """The files that an earlier driver has written, for Swift. Run it as a driver of the same engine."""
     root = run_folder.find(task)
-    paths = {name: Path(root, WORKING, name) for name in (run_folder.changes(root).written if root else ())}
-    return {name: path.read_bytes() for name, path in paths.items() if path.is_file()}
+    files: dict[str, bytes] = {}
+    parts: dict[str, list[bytes]] = {}
+    for kind, name, _, data in _pieces(root) if root else ():
+        if kind == "part":
+            parts.setdefault(name, []).append(data)
+        elif kind == "outside":
+            _tell_of_left(root, f"../{name}", "it is outside of the folder that was sent")
+        elif kind == "other":
+            _tell_of_left(root, name, os.fsdecode(data))
+        elif kind in {"file", "program"} and os.fsencode(name).decode(errors="replace") != name:
+            _tell_of_left(root, name, "its name is not in UTF-8")
+        elif kind in {"file", "program"}:
+            files[name] = b"".join([*parts.pop(name, []), data])
+    return files
+
+
+def _tell_of_left(root: str, name: str, why: str) -> None:
+    sys.stderr.write(f"{NOTICE}does not return {name!r} ({why}): it is in {_place(root)} for up to a day\n")
+
+
+def _place(root: str) -> str:
+    return f"{root}/{WORKING} on {socket.gethostname()}"
 
 
 def batches(root: str) -> Iterator[list[Piece]]:
@@ -71,19 +105,40 @@ def batches(root: str) -> Iterator[list[Piece]]:
 
 def _pieces(root: str) -> Iterator[Piece]:
     (written, removed), sent, working = run_folder.changes(root), run_folder.sent(root), Path(root, WORKING)
+    if written:
+        needed = {str(above) for name in written for above in (name, *Path(name).parents)}
+        folders = {name: origin for name, origin in run_folder.sent_folders(root).items() if name in needed}
+        yield *HEADER, "", json.dumps({"place": _place(root), "folders": folders}).encode()
     for name in run_folder.outside(root):
         yield "outside", name, "", os.fsencode(f"{root}/{name} on {socket.gethostname()}")
     # These come first, because a folder may have taken the name of a file.
     for name in removed:
         yield "removed", name, sent[name], b""
     for folder in sorted({above for name in removed for above in Path(name).parents}, reverse=True):
-        if folder.parts and not (working / folder).is_dir():
+        if folder.parts and not os.path.isdir(working / folder):
             yield "emptied", str(folder), "", b""
     for name in written:
-        path = working / name
-        if not path.is_file():
-            yield "folder" if path.is_dir() and not path.is_symlink() else "other", name, "", b""
-            continue
+        try:
+            yield from _entry(working, name, sent.get(name, ""))
+        except OSError as error:
+            why = f"the driver worker cannot read it: {error.strerror}"
+            yield "other", name, str(error.errno), os.fsencode(why)
+
+
+def _entry(working: Path, name: str, sent: str) -> Iterator[Piece]:
+    """The pieces of one written name. Raises `OSError`."""
+    path = working / name
+    mode = path.lstat().st_mode
+    is_inside = Path(os.path.realpath(path)).is_relative_to(os.path.realpath(working))
+    if stat.S_ISDIR(mode):
+        # A folder that cannot be listed is not known to be empty.
+        os.listdir(path)
+        yield "folder", name, "", b""
+    elif stat.S_ISLNK(mode) and not (is_inside and path.is_file()):
+        yield "other", name, "", os.fsencode(f"it is a symbolic link to {str(path.readlink())!r}")
+    elif not path.is_file():
+        yield "other", name, "", b"it is neither a file nor a folder"
+    else:
         with path.open("rb") as file:
             status = os.fstat(file.fileno())
             if not status.st_mode & (stat.S_IRGRP | stat.S_IROTH):
@@ -92,4 +147,4 @@ def _pieces(root: str) -> Iterator[Piece]:
             for _ in range(status.st_size // limits.PIECE_BYTES):
                 yield "part", name, "", file.read(limits.PIECE_BYTES)
             rest = file.read(status.st_size % limits.PIECE_BYTES)
-            yield "program" if status.st_mode & stat.S_IXUSR else "file", name, sent.get(name, ""), rest
+            yield "program" if status.st_mode & stat.S_IXUSR else "file", name, sent, rest

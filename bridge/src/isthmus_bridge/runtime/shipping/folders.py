@@ -108,7 +108,7 @@ def write_for_worker(folder: str, files: Mapping[str, File]) -> str:
             sent = int(time.time()) - 2
             remove_unused()
         for name, file in (*files.items(), (_LAST_FILE, (b"", False))):
-            if not os.path.lexists(os.path.join(path, name)):
+            if not os.path.lexists(os.path.join(path, name)) and not _link_above(path, name):
                 _write(path, name, file, sent)
     return path
 
@@ -119,6 +119,15 @@ def is_as_sent(folder: str, name: str) -> bool:
         return os.stat(f"{folder}/{name}").st_mtime_ns == os.stat(f"{folder}/{_LAST_FILE}").st_mtime_ns
     except OSError:
         return False
+
+
+def _link_above(folder: str, name: str) -> str | None:
+    """A link that a task has put in place of a folder on the way to this name. It may lead anywhere."""
+    for part in name.split("/")[:-1]:
+        folder = os.path.join(folder, part)
+        if os.path.islink(folder):
+            return folder
+    return None
 
 
 def _write(folder: str, name: str, file: File, modified: float | None = None) -> None:
@@ -163,6 +172,8 @@ class Folder:
             os.close(self._descriptor)
 
     def _provide(self, name: str, file: File) -> None:
+        if link := _link_above(self.path, name):
+            os.remove(link)
         with contextlib.suppress(OSError), open(os.path.join(self.path, name), "rb") as present:
             if present.read(len(file[0]) + 1) == file[0]:
                 return

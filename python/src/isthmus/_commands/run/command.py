@@ -20,7 +20,7 @@ from isthmus_bridge.drivers.program import Exchange, Program
 
 from ..._tasks.owner import engine_of
 from ..._tasks.shipping.files import Selection
-from ..._tasks.shipping.written import LocalFolder
+from ..._tasks.shipping.local_folder import LocalFolder
 from ..._values.command import CommandFailed, command
 from ...client import Client
 from ...errors import ClusterError, IsthmusError, LimitExceeded, ServiceError
@@ -54,7 +54,7 @@ def main(arguments: Sequence[str]) -> int:
                 return _attach(client, options)
             for remark in _remarks(selection, options):
                 _say(remark)
-            return _detach(client, options) if options.detach else _run(client, options)
+            return _detach(client, options) if options.detach else _run(client, options, selection)
     except KeyboardInterrupt:
         # A shell ends its loop only if the program has ended by this signal.
         signal.signal(signal.SIGINT, signal.SIG_DFL)
@@ -97,7 +97,7 @@ def _listed(names: Sequence[object]) -> str:
     return ", ".join(map(str, names[: limits.NAMED_FILES_MAX])) + f" and {more} more" * (more > 0)
 
 
-def _run(client: Client, options: argparse.Namespace) -> int:
+def _run(client: Client, options: argparse.Namespace, selection: Selection) -> int:
     program = client.options(drives=options.drives).actor(Program, options.program, has_one_output())
     try:
         try:
@@ -109,7 +109,9 @@ def _run(client: Client, options: argparse.Namespace) -> int:
             return _NOT_STARTED
         if status < 0 and -status != signal.SIGINT:
             _say(f"{options.program[0]} has ended by signal {-status}")
-        if not _bring_back(iter(lambda: program.changes().result(), []), options).has_left_files:
+        local = LocalFolder(options.working_dir, selection.origins)
+        _bring_back(iter(lambda: program.changes().result(), []), local)
+        if not local.has_left_files:
             program.give_up_changes().result()
     finally:
         with contextlib.suppress(IsthmusError):
@@ -131,17 +133,19 @@ def _started(client: Client, program: Any) -> Exchange:
             raise ClusterError(found[1])
 
 
-def _bring_back(batches: Iterable[list[written.Piece]], options: argparse.Namespace) -> LocalFolder:
-    local = LocalFolder(options.working_dir)
+def _bring_back(batches: Iterable[list[written.Piece]], local: LocalFolder) -> None:
     try:
         local.apply(batches)
-    except OSError as error:
-        raise OSError(f"not all files of the program were brought back: {error}") from error
+    except FileNotFoundError as error:
+        raise OSError(f"the files of the program were not brought back: {error}") from error
+    except (OSError, IsthmusError, CancelledError, KeyboardInterrupt):
+        _say(f"not all files of the program were brought back. The rest is in {local.place} for up to a day")
+        raise
     finally:
         done: dict[str, list[Path]] = {"brought back": local.written, "removed": local.removed}
         for text in (*(f"{verb} {_listed(paths)}" for verb, paths in done.items() if paths), *local.problems):
             _say(text)
-    return local
+    local.raise_if_incomplete()
 
 
 def _detach(client: Client, options: argparse.Namespace) -> int:
@@ -172,5 +176,6 @@ def _attach(client: Client, options: argparse.Namespace) -> int:
             raise
         _say(str(error))
         status = 1
-    _bring_back(client.options(drives=options.drives).stream(written.of_task, job.status().task), options)
+    batches = client.options(drives=options.drives).stream(written.of_task, job.status().task)
+    _bring_back(batches, LocalFolder(options.working_dir))
     return status

@@ -48,16 +48,19 @@ class Selection(str):
     A pattern with a slash matches the path in the folder, and any other the name at any depth.
     """
 
-    __slots__ = ("_exclude", "_include", "_used", "hidden")
+    __slots__ = ("_exclude", "_include", "_used", "hidden", "origins")
     _include: Sequence[str]
     _exclude: Sequence[str]
     _used: set[str]
     #: The hidden names that were left out although a program may read them.
     hidden: list[str]
+    #: The `origin_of` each folder that was sent, by its path in this one.
+    origins: dict[str, str]
 
     def __new__(cls, path: str, include: Sequence[str], exclude: Sequence[str]) -> Self:
         self = super().__new__(cls, os.path.abspath(path))
         self._include, self._exclude, self._used, self.hidden = include, exclude, set(), []
+        self.origins = {}
         return self
 
     def wants(self, name: str, is_usual: bool) -> bool:
@@ -145,7 +148,9 @@ def read(found: Sources) -> dict[str, File]:
         for name, path, status in _walk(top, source, os.stat(source), (), selection):
             count += 1
             if selection is not None and stat.S_ISDIR(status.st_mode):
-                files[f"{name}/{EMPTY}"] = b"", False
+                origin = origin_of(path)
+                selection.origins[name.partition("/")[2]] = origin
+                files[f"{name}/{EMPTY}"] = os.fsencode(origin), False
             if stat.S_ISREG(status.st_mode):
                 listed.append((status.st_size, name, path, bool(status.st_mode & stat.S_IXUSR)))
                 size += status.st_size
@@ -158,6 +163,16 @@ def read(found: Sources) -> dict[str, File]:
         with open(path, "rb") as file:
             files[name] = file.read(), is_executable
     return files
+
+
+def origin_of(folder: str) -> str:
+    """Says whether the content of a folder is sent through a link, and through which.
+
+    The driver worker returns this text with the files, which may come back to another process.
+    """
+    if not os.path.islink(folder) or any(os.path.lexists(os.path.join(folder, mark)) for mark in _MARKS):
+        return "folder"
+    return f"link to {os.readlink(folder)}"
 
 
 def _walk(
