@@ -26,6 +26,8 @@ enum LocalPackages {
     }
 
     /// Those of a requirements file: without comments and blank ones, and joined at backslashes.
+    ///
+    /// As in pip, nothing takes the place of a backslash, so a line may end in the middle of a word.
     static func logicalLines(of text: String) -> [String] {
         var lines = [""]
         for whole in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
@@ -33,9 +35,16 @@ enum LocalPackages {
             let comment = raw.indices.first {
                 raw[$0] == "#" && ($0 == raw.startIndex || raw[raw.index(before: $0)].isWhitespace)
             }
-            let line = trimmed(raw[..<(comment ?? raw.endIndex)])
-            lines[lines.count - 1] += line.hasSuffix("\\") ? line.dropLast() + " " : line
-            if !line.hasSuffix("\\") { lines.append("") }
+            var line = raw[..<(comment ?? raw.endIndex)]
+            while line.last?.isWhitespace == true { line.removeLast() }
+            // An option is never the rest of a word.
+            if line.hasPrefix("--"), lines.last?.last?.isWhitespace == false { lines[lines.count - 1] += " " }
+            if line.hasSuffix("\\") {
+                lines[lines.count - 1] += trimmed(line, of: "\\")
+            } else {
+                lines[lines.count - 1] += line
+                lines.append("")
+            }
         }
         return lines.map { trimmed($0[...]) }.filter { !$0.isEmpty }
     }

@@ -40,7 +40,7 @@ struct PackageRequest: Encodable {
         if packages.isEmpty, project == nil { return nil }
         var (found, lines) = (ProjectFiles(), try lines(of: packages))
         if let path = project.map(absolute) {
-            if [".txt", ".in"].contains(where: path.hasSuffix), Local.size(ofFile: path) != nil {
+            if [".txt", ".in"].contains(where: path.lowercased().hasSuffix), Local.size(ofFile: path) != nil {
                 lines.insert("-r \(path)", at: 0)
             } else {
                 try found.addOwnProject(path)
@@ -93,8 +93,8 @@ struct PackageRequest: Encodable {
         for line in Local.logicalLines(of: items.joined(separator: "\n")) {
             let (option, path) = (Local.option(in: line).name, CurrentUser.expandingHome(in: line))
             let isFile = Local.size(ofFile: absolute(path)) != nil
-            let isList =
-                line.hasSuffix(".txt") || (isFile && [".in", ".lock"].contains(where: line.hasSuffix))
+            let suffixes = isFile ? [".txt", ".in", ".lock"] : [".txt"]
+            let isList = suffixes.contains(where: line.lowercased().hasSuffix)
             if line.hasSuffix("pyproject.toml") {
                 throw .invalidOptions("packages: \"\(line)\" is no requirement: give it as `project`")
             } else if option.isEmpty, isList, !line.contains("://") {

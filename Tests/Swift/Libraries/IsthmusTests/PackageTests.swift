@@ -64,6 +64,7 @@ import Testing
             "w/libs/a b/c/pyproject.toml": "project = {name = 'c', dependencies = ['small']}\n"
                 + "tool.uv.sources.small.path = '../../../../small-1-py3-none-any.whl'",
             "w/libs/a b/c/c.py": "", "w/all.txt": "# all\n-c \\\n  pins.in # why\n\nsmall\n-f ..",
+            "w/MORE.TXT": "-c pi\\\r\nns.in\r\nsmall==1.\\\r\n0\r\n-f ..",
         ]
         for (name, text) in files {
             let file = URL(filePath: "\(folder)/\(name)")
@@ -77,6 +78,8 @@ import Testing
             ([], [folder + "/w/apps/s"]), ([folder + "/w/all.txt", "--refresh"], []),
             (["# one", "", "small @ file://\(folder)/%73mall-1-py3-none-any.whl ; os_name != 'nt' # x"], []),
             (["--no-index --find-links '\(folder)/w/libs/a b'  -f \(folder)", "small==1"], []),
+            ([folder + "/w/MORE.TXT", "sm\\", "all==1.\\", "0", "--no-index\\", "--pre"], []),
+            ([], [folder + "/w/MORE.TXT"]),
         ]
         for (packages, project) in cases {
             let client = try await Client(

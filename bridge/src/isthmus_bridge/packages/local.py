@@ -31,9 +31,22 @@ _LOCATION: Final = re.compile(
 
 
 def logical_lines(text: str) -> list[str]:
-    """Those of a requirements file: without comments and blank ones, and joined at backslashes."""
-    lines = (re.sub(r"(^|\s)#.*", "", one).strip() for one in text.removeprefix("\ufeff").splitlines())
-    return [one.strip() for one in ("\n".join(lines) + "\n").replace("\\\n", " ").split("\n") if one.strip()]
+    """Those of a requirements file: without comments and blank ones, and joined at backslashes.
+
+    As in pip, nothing takes the place of a backslash, so a line may end in the middle of a word.
+    """
+    lines = [""]
+    for whole in text.removeprefix("\ufeff").splitlines():
+        line = re.sub(r"(^|\s)#.*", "", whole).rstrip()
+        # An option is never the rest of a word.
+        if line.startswith("--") and lines[-1][-1:].strip():
+            lines[-1] += " "
+        if line.endswith("\\"):
+            lines[-1] += line.strip("\\")
+        else:
+            lines[-1] += line
+            lines.append("")
+    return [one.strip() for one in lines if one.strip()]
 
 
 def location_in(requirement: str) -> str:

@@ -35,7 +35,7 @@ def request(
         if not isinstance(project, (str, os.PathLike)):
             raise TypeError(f"project is the path of a pyproject.toml or of its folder, not {project!r}")
         path = os.path.abspath(os.path.expanduser(project))
-        if (path.endswith((".txt", ".in")) or _PYLOCK.search(path)) and os.path.isfile(path):
+        if (path.lower().endswith((".txt", ".in")) or _PYLOCK.search(path)) and os.path.isfile(path):
             lines.insert(0, f"-r {path}")
         else:
             files.add_own_project(path)
@@ -71,7 +71,7 @@ def _lines(items: list[str]) -> list[str]:
     lines = []
     for line in local.logical_lines("\n".join(one.rstrip("\r\n").replace("\t", " ") for one in items)):
         is_option, path = line.startswith("-"), os.path.expanduser(line)
-        is_list = line.endswith(".txt") or (line.endswith((".in", ".lock")) and os.path.isfile(path))
+        is_list = line.lower().endswith((".txt", ".in", ".lock") if os.path.isfile(path) else ".txt")
         if not is_option and (is_list or _PYLOCK.search(line)) and "://" not in line:
             lines.append(f"-r {path}")
         elif is_option or _REQUIREMENT.fullmatch(line) or re.match(r"[a-z+]+://", line):
