@@ -89,6 +89,25 @@ def results(client):
         assert b"hush" not in name.encode() + stores.read(f"s3://data/pipeline/{name}")
 
 
+def rival_runs():
+    """One run starts and ends after another has looked for a free number, and before it has taken it."""
+
+    def run(size):
+        pipeline = isthmus.ml.Pipeline(keyed("data/rivals"), cache=False)
+        pipeline.step(abs, inputs=["size"])
+        pipeline.run(size=size)
+        return pipeline
+
+    def write_late(*args):
+        patch.undo()
+        run(1)
+        stores.write(*args)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(stores, "write", write_late)
+        assert [(row["run"], row["size"]) for row in run(2).table()] == [(1, 1), (2, 2)]
+
+
 def errors():
     for url, words in {
         keyed("data/none"): "no such file",
@@ -124,6 +143,7 @@ if __name__ == "__main__":
         graphs()
         pictures()
         results(embedded)
+        rival_runs()
         errors()
         proxies()
         # For a client that lacks the libraries, the workers read and write.

@@ -16,3 +16,12 @@ SENT_BYTES_MAX: Final = 256 << 20
 
 #: So many of the latest records are read to find the machine that has the values of a step.
 RECALLED_RUNS: Final = 20
+
+#: Runs that claim one number at a URL pause for up to this long, times the number of their attempts.
+CLAIM_PAUSE_SECONDS: Final = 0.05
+
+#: After so many attempts, a run leaves out a number that another one has claimed but not taken.
+CLAIM_ATTEMPTS_PER_NUMBER: Final = 5
+
+#: The pauses then add up to about half a minute, which is enough for dozens of runs that start together.
+CLAIM_ATTEMPTS_MAX: Final = 50

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import logging
 import os
 from collections.abc import Callable, Mapping, Sequence
@@ -11,7 +10,8 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from isthmus import Client, get_client, task
 from isthmus.options import TaskOptions
-from isthmus_bridge.runtime.files.names import is_url, joined, text_of
+from isthmus_bridge.runtime.files.names import is_url, joined, shown, text_of
+from isthmus_bridge.runtime.guests import warn_once
 
 from . import records
 from .driver import Driver, Planned
@@ -19,7 +19,7 @@ from .mirror import Mirror
 from .placing import Placer
 from .run import Run
 from .stamps import stamp_of
-from .steps import Step, check_parameters, inputs_of, language, ordered, parameters_of
+from .steps import Step, check_parameters, inputs_of, language, option_of, ordered, parameters_of
 from .submitting import clear
 from .table import Table
 
@@ -149,13 +149,11 @@ class Pipeline:
         client, runs, plan = client or get_client(), self._runs(), []
         placer = Placer(client, self.directory, records.hosts(runs))
         for declared, values in due:
+            _warn_of_urls(declared, values)
             step, place = placer.placed(declared, values.values())
             stamp = stamp_of(step, values.values(), self.directory) if step.options["cache"] else ()
             plan.append(Planned(step, values, stamp, place))
-        with (
-            records.new_folder(self._runs()) as folder,
-            self._mirror.keeping(folder) if self._mirror else contextlib.nullcontext(),
-        ):
+        with self._mirror.new_folder() if self._mirror else records.new_folder(runs) as folder:
             return Driver(client, plan, folder, placer).run()
 
     def _runs(self) -> Path:
@@ -209,6 +207,18 @@ class Pipeline:
 
     def __repr__(self) -> str:
         return f"<Pipeline in {self.directory}: {', '.join(self._steps) or 'no steps'}>"
+
+
+def _warn_of_urls(step: Step, parameters: Mapping[str, Any]) -> None:
+    """A step that says when it is out of date needs no warning."""
+    if not step.options["cache"] or step.files or step.version is not None or option_of(step, "cache_ttl"):
+        return
+    for value in parameters.values():
+        if isinstance(value, str) and is_url(value):
+            warn_once(
+                f"the step {step.name!r} is not computed again when the content of {shown(value)} changes. "
+                "List the URL in its files, or give it a version, a cache_ttl or cache=False"
+            )
 
 
 def _checked(options: dict[str, Any]) -> dict[str, Any]:

@@ -18,7 +18,7 @@ from isthmus_bridge.runtime.files.names import shown, without_secrets
 from .limits import RECALLED_RUNS, RECORDED_CHARACTERS_MAX
 
 _VERSION: Final = 1
-_RECORD: Final = "run.json"
+RECORD: Final = "run.json"
 #: The process that makes a run holds a lock on this file, which the system releases if it is killed.
 _LOCK: Final = "lock"
 
@@ -110,12 +110,12 @@ def hosts(runs: Path) -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def new_folder(runs: Path) -> Iterator[Path]:
+def new_folder(runs: Path, lowest: int = 1) -> Iterator[Path]:
     """The folder of a new run, whose name is its number. The run counts as alive inside the block."""
     # Parameters may be secrets, and the results beside the records can run code.
     runs.parent.mkdir(0o700, parents=True, exist_ok=True)
     runs.mkdir(exist_ok=True)
-    number = max((int(path.name) for path in folders(runs)), default=0)
+    number = max([lowest - 1, *(int(path.name) for path in folders(runs))])
     while True:
         number += 1
         with contextlib.suppress(FileExistsError):
@@ -144,7 +144,7 @@ def save(folder: Path, record: Record) -> None:
         step["metrics"] = {
             name: one if math.isfinite(one) else str(one) for name, one in step["metrics"].items()
         }
-    write(folder / _RECORD, json.dumps(content, indent=1) + "\n")
+    write(folder / RECORD, json.dumps(content, indent=1) + "\n")
 
 
 def load(folder: Path) -> Record | None:
@@ -152,7 +152,7 @@ def load(folder: Path) -> Record | None:
     # Asked first, because a run that ends in between would otherwise look killed.
     is_alive = _is_alive(folder)
     try:
-        content = json.loads((folder / _RECORD).read_bytes())
+        content = json.loads((folder / RECORD).read_bytes())
         if content["version"] != _VERSION:
             raise ValueError(f"it has the version {content['version']!r}; upgrade Isthmus to read it")
         steps = [StepRecord(**_known(StepRecord, step)) for step in content["steps"]]
