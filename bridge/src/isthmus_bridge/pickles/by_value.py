@@ -40,7 +40,7 @@ from isthmus_bridge.pickles.reducers import (  # noqa: F401
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["Pickler", "dumps", "has_usual_state", "is_importable"]
+__all__ = ["Pickler", "digest_of", "dumps", "has_usual_state", "is_importable"]
 
 # Found now: in a release without it, nothing would call the method that overrides it.
 _dynamic_function_reduce = CLOUDPICKLE.dynamic_function_reduce
@@ -50,6 +50,8 @@ class Pickler(reducers.Pickler):
     """The pickler for everything that is sent by value. `is_owner`: see `classes`."""
 
     is_owner = False
+    #: If it is a list, the classes that are pickled by value are appended to it.
+    sent_classes: list[type] | None = None
 
     def _reduced_cache(self, wrapper: Any) -> tuple[Any, ...]:
         parameters: Any = wrapper.cache_parameters()
@@ -67,6 +69,8 @@ class Pickler(reducers.Pickler):
         classes.identify(kind)
 
     def _reduced_class(self, kind: type, usual: tuple[Any, ...]) -> tuple[Any, ...]:  # noqa: ARG002
+        if self.sent_classes is not None:
+            self.sent_classes.append(kind)
         return classes.reduced(kind, is_owner=self.is_owner)
 
     def _dynamic_function_reduce(self, function: Any) -> Any:
@@ -104,7 +108,7 @@ class _ComparingPickler(_OwnersPickler):
 
 
 class _StampPickler(_OwnersPickler):
-    """Pickles an `lru_cache` function for its digest."""
+    """Pickles a function or class for its digest."""
 
     def _stamp(self, wrapper: Any) -> caches.Stamp | None:
         return "", _identity(wrapper)
@@ -132,24 +136,30 @@ def _identity(wrapper: Any) -> bytes:
 
 def _new_stamp(wrapper: Any) -> caches.Stamp | None:
     """The stamp of an `lru_cache` function with all that it captures now. None if it cannot have one."""
-    import hashlib
-
     module, name = getattr(wrapper, "__module__", ""), getattr(wrapper, "__qualname__", "")
     owner: Any = sys.modules.get(module)
     *path, last = name.split(".")
     for part in path:
         owner = getattr(owner, part, None)
     is_global = not path and getattr(owner, last, None) is wrapper
+    # A method reaches its class through an argument.
+    digest = digest_of((wrapper, owner if isinstance(owner, type) else None))
+    if digest is None:
+        return None
+    return f"{module}:{name}" if is_global else _identity(wrapper).hex(), digest
+
+
+def digest_of(value: Any) -> bytes | None:
+    """A digest of a function or class with all that it captures now. None if it cannot have one."""
+    import hashlib
+
     digest, file = hashlib.sha256(), io.BytesIO()
     try:
-        # A method reaches its class through an argument.
-        _StampPickler(file, 5, buffer_callback=lambda buffer: digest.update(buffer.raw())).dump(
-            (wrapper, owner if isinstance(owner, type) else None)
-        )
+        _StampPickler(file, 5, buffer_callback=lambda buffer: digest.update(buffer.raw())).dump(value)
     except Exception:
         return None
     digest.update(file.getbuffer())
-    return f"{module}:{name}" if is_global else _identity(wrapper).hex(), digest.digest()
+    return digest.digest()
 
 
 def _cached(function: Callable[..., Any], parameters: dict[str, Any]) -> Any:
@@ -162,14 +172,18 @@ def dumps(
     *,
     is_owner: bool = False,
     is_compared: bool = False,
+    sent_classes: list[type] | None = None,
 ) -> bytes:
     """Pickle `value`, by value where its name is unknown in the other process. `is_owner`: see `classes`.
 
     `is_compared` says that the pickle is not sent, but only compared with an earlier one of the owner.
+    The classes that are pickled by value are appended to `sent_classes`.
     """
     file = io.BytesIO()
     kind = _ComparingPickler if is_compared else _OwnersPickler if is_owner else Pickler
-    kind(file, 5, buffer_callback=buffer_callback).dump(value)
+    pickler = kind(file, 5, buffer_callback=buffer_callback)
+    pickler.sent_classes = sent_classes
+    pickler.dump(value)
     return file.getvalue()
 
 

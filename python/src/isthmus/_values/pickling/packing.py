@@ -25,6 +25,7 @@ from isthmus_bridge.tasks.graphs import Listing
 
 from ..._base import limits
 from ...errors import LimitExceeded
+from . import sent_classes
 
 PROTOCOL: Final = 5
 
@@ -136,7 +137,12 @@ def pack(
             data = MAIN
         if MAIN in data:
             current.buffers = current.dependencies = None
-            data = by_value.dumps(value, _take_buffer, is_owner=is_call, is_compared=is_compared)
+            classes: list[type] = []
+            data = by_value.dumps(
+                value, _take_buffer, is_owner=is_call, is_compared=is_compared, sent_classes=classes
+            )
+            if classes and not is_compared:
+                sent_classes.note(client, classes, is_call=is_call)
         data = sources.included(data)
         if _MANAGERS in sys.modules and _MANAGERS.encode() in data:
             client.share_authkey()
