@@ -17,6 +17,7 @@ from kit.cluster import DEADLINE_SECONDS as WAIT
 from kit.cluster import RELEASE, eventually
 
 import isthmus
+from isthmus_bridge.runtime.guests import warn_once
 
 
 @pytest.fixture(scope="module")
@@ -190,6 +191,27 @@ def test_an_idle_actor_saves_its_checkpoint_in_time(client, tmp_path):
 def test_a_checkpoint_that_is_too_large_fails_its_call(client):
     with client.actor(Saved) as notes, pytest.raises(isthmus.LimitExceeded, match="checkpoint_bytes_max"):
         notes.add(bytes(9 << 20)).result(WAIT)
+
+
+@pytest.mark.parametrize(("kind", "result"), [(Saved, "pickle"), (Saved, "neutral"), (SavedAsync, "pickle")])
+def test_callers_are_warned_while_periodic_checkpoints_fail(client, caplog, kind, result):
+    class Unsaved(kind):
+        checkpoint_seconds = 0.02
+
+        def __checkpoint__(self):
+            raise OSError("the disk is full")
+
+        def answer(self):
+            return 42
+
+    warn_once.cache_clear()
+    with client.options(result=result).actor(Unsaved) as notes:
+
+        def is_warned():
+            assert notes.answer().result(WAIT) == 42
+            return "Unsaved cannot be saved (OSError), so a restart would lose" in caplog.text
+
+        eventually(is_warned, "the failed checkpoint is logged in the client")
 
 
 def test_a_pool(client):

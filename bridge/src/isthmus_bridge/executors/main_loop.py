@@ -39,7 +39,7 @@ from isthmus_bridge.executors.work import (
     Work,
 )
 from isthmus_bridge.pickles.namespaces import loading
-from isthmus_bridge.runtime import finalization, output, task_end
+from isthmus_bridge.runtime import finalization, guests, output, task_end
 from isthmus_bridge.tasks import calls, endings, results
 from isthmus_bridge.tasks.endings import OutcomeError
 from isthmus_bridge.tasks.setup import Setups
@@ -118,6 +118,7 @@ class Executor:
         loaded, broken, lines = self._functions.loaded, self._setups.broken, self._log.lines
         keeper, has_changed, unfinished = self._state, self._state.has_changed, task_end.actions
         broken_imports, has_context = cancellation.broken_imports, calls.may_have_context
+        host = guests.host
         args: Any
         kwargs: Any
         value: Any
@@ -170,7 +171,7 @@ class Executor:
                         sys.stderr.flush()
                     except Exception:
                         self._flush()
-                    if len(data) < INLINE_BYTES_MAX and not lines and self._streams_work:
+                    if len(data) < INLINE_BYTES_MAX and not lines and self._streams_work and not host.warning:
                         changed = send(data)
                         if changed or has_changed():
                             keeper.restore(changed)
@@ -378,6 +379,11 @@ class Executor:
         """End the task. A small `neutral` value stands for all other arguments, and is sent faster."""
         if sys.gettrace() is not None or sys.getprofile() is not None or watch.changed:
             self._state.restore_hooks()
+        if self._actor_of is not None and guests.host.warning and status == endings.VALUE:
+            detail = detail or guests.host.warning
+            if neutral:
+                parts = ((results.VALUE_PART, calls.NEUTRAL, neutral, ()),)
+                neutral = b""
         changed = (
             _isthmus.neutral_value(neutral) if neutral else _isthmus.finish(status, reason, detail, parts)
         )

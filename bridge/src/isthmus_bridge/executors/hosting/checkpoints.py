@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base import client_features
 from isthmus_bridge.pickles.pickling import dump_by_value
+from isthmus_bridge.runtime import guests
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -117,6 +118,15 @@ class Checkpoints:
             except Exception as error:
                 self._is_changed = True
                 self._complain(error)
+                # Few callers read the actor's output, and all of them rely on its state. Each client logs
+                # a text once, so this one leaves out the message, which may differ each time.
+                guests.host.warning = (
+                    f"{guests.WARNING}the checkpoint of the actor {type(self._instance).__qualname__} cannot "
+                    f"be saved ({type(error).__name__}), so a restart would lose its changes since the last "
+                    "one. The actor's stderr has the cause"
+                )
+            else:
+                guests.host.warning = ""
 
     def _save_in(self, loop: AbstractEventLoop) -> Any:
         import asyncio
@@ -135,6 +145,7 @@ class Checkpoints:
     def end(self) -> None:
         """Save once more, because the actor may be moving to another worker."""
         self._has_ended.set()
+        guests.host.warning = ""
         try:
             self._store.wait(self._save())
         except Exception as error:

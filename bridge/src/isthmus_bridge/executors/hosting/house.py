@@ -120,6 +120,8 @@ class House:
         status, reason, detail, parts = ending
         if guest.warning and reason == endings.NO_REASON:
             detail = detail or guest.warning
+        if status == endings.VALUE:
+            detail = detail or guests.host.warning
         if guest.output is not None:
             written = guest.output.copy().items()
             most = OUTPUT_BYTES_PER_TASK_MAX if status == endings.VALUE else FAILURE_OUTPUT_BYTES_MAX
