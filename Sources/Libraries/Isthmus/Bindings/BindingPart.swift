@@ -38,6 +38,10 @@ extension PythonBinding {
         public static func map<Entries: Sequence>(
             _ path: String, _ entries: Entries, _ part: (Entries.Element) -> Part
         ) -> Part {
+            // With any other type of values, the hint says whether they are floats.
+            if Entries.Element.self == (key: String, value: (any Sendable)?).self {
+                WidenedNumbers.warn(of: entries, passedTo: nil)
+            }
             var recipes = entries.map { part($0).recipe }
             if let keys = (entries as? any Keyed)?.neutralKeys {
                 recipes = zip(keys, recipes).sorted { $0.0.precedes($1.0) }.map(\.1)

@@ -144,6 +144,8 @@ public struct PythonObject: Sendable {
         _ operation: Operation, _ arguments: [Any?], _ keywords: [(String, Any?)] = [],
         _ flags: PythonRequest.Flags = []
     ) async throws -> PythonReply {
+        for argument in arguments { WidenedNumbers.warn(of: argument, passedTo: attributePath.last) }
+        for (_, argument) in keywords { WidenedNumbers.warn(of: argument, passedTo: attributePath.last) }
         var mayStartAnother = if case .names = pathRoot { true } else { false }
         while true {
             let process = try await owningProcess()
@@ -225,7 +227,10 @@ final class PythonReference: Sendable {
         small = if case .array = form { nil } else { form }
     }
 
-    deinit { if !(0..<Self.firstFree).contains(number) { process.release([number]) } }
+    deinit {
+        guard !(0..<Self.firstFree).contains(number) else { return }
+        outsideLocks { [process, number] in process.release([number]) }
+    }
 
     var object: PythonObject { PythonObject(root: .object(self)) }
 }

@@ -55,6 +55,22 @@ private struct Sale: Codable, Equatable {
         #expect(try await python.dict(PythonKeywords(Py(["b": 1, "a": 0.5]))).repr() == "{'b': 1, 'a': 0.5}")
     }
 
+    @Test func `Settings whose integers have become floats are recognised`() {
+        let suspects: [Any?] = [
+            ["top_k": 40, "temperature": 0.7], ["depth": [1, 2], "share": [0.5]],
+            ["model": "a", "sampling": ["top_k": 40, "temperature": 0.7]] as [String: Any],
+            ["max_features": [1, 0.5]] as PythonLiteral,
+            ["grid": [1, 0.5]] as KeyValuePairs<String, (any Sendable)?>,
+        ]
+        let data: [Double] = (0..<100).map { Double($0) / 2 }
+        let others: [Any?] = [
+            ["top_k": 40, "temperature": 0.7] as PythonLiteral, Py(["max_features": [1, 0.5]]),
+            ["a": 0.5, "b": 0.7], [1, 0.5], ["data": data],
+        ]
+        for argument in suspects { #expect(WidenedNumbers.areLikely(in: argument)) }
+        for argument in others { #expect(!WidenedNumbers.areLikely(in: argument)) }
+    }
+
     @Test(.needs(.packages("pandas")))
     func `A gap in a column is nil, however it is taken out`() async throws {
         let module = try await PythonInterpreter.shared.makeModule(
