@@ -26,8 +26,8 @@ public final class IsthmusService: Service {
     ///
     /// - Parameters:
     ///   - source: the cluster to start or to connect to.
-    ///   - logger: gets the client's warnings, the log of an embedded cluster, and the records of Python's
-    ///     `logging`.
+    ///   - logger: gets the client's warnings, each cause of a failed call, the log of an embedded cluster,
+    ///     and the records of Python's `logging`.
     public init(_ source: Source, logger: Logger = Logger(label: "isthmus")) {
         (self.source, self.logger) = (source, logger)
     }
@@ -65,6 +65,7 @@ public final class IsthmusService: Service {
             opened.resolve(.failure(error))
             throw error
         }
+        client.logFailures(in: logger)
         opened.resolve(.success(client))
         if let error = await cancelWhenGracefulShutdown({ await client.end() }) { throw error }
         await client.shutdown()

@@ -1,7 +1,6 @@
 internal import Isthmus
 internal import Logging
 public import ServiceLifecycle
-internal import Synchronization
 
 /// A value that is made once in each session of an `IsthmusService`, and shared by all requests.
 ///
@@ -13,14 +12,14 @@ internal import Synchronization
 public final class SessionValue<Value: Sendable>: Sendable {
     private let service: IsthmusService
     private let make: @Sendable (Client) async throws -> Value
-    private let current = Mutex<(session: UInt64, promise: Promise<Value>)?>(nil)
+    private let current = ClientMutex<(session: UInt64, promise: Promise<Value>)?>(nil)
 
     init(of service: IsthmusService, _ make: @escaping @Sendable (Client) async throws -> Value) {
         (self.service, self.make) = (service, make)
     }
 
-    /// The value of the present session. If making it throws, those who wait get the error, and the next
-    /// caller tries again.
+    /// The value of the present session. If making it throws, the error is logged, those who wait get it,
+    /// and the next caller tries again.
     public var value: Value {
         get async throws {
             let client = try await service.client
@@ -44,6 +43,7 @@ public final class SessionValue<Value: Sendable>: Sendable {
             // It belongs to no request, so it has neither the cancellation nor the trace of the first one.
             Task.detached { [make] in
                 do { promise.resolve(.success(try await make(client))) } catch {
+                    client.log(error, ofStart: "a value of perSession cannot be made")
                     promise.resolve(.failure(error))
                 }
             }
@@ -56,7 +56,7 @@ public final class SessionValue<Value: Sendable>: Sendable {
 extension SessionValue: Service {
     /// How soon a restart of the cluster or a `reset` is noticed without a request. The restart takes longer.
     private static var checkInterval: Duration { .milliseconds(100) }
-    /// So that a model which cannot be loaded does not keep a core busy, or fill the log.
+    /// So that a model which cannot be loaded does not keep a core busy.
     private static var retryDelay: Duration { .seconds(5) }
 
     /// Makes the value at once, and again after each restart of the cluster, until a graceful shutdown.
@@ -64,19 +64,25 @@ extension SessionValue: Service {
     /// - Throws: the error with which making the first value has failed, so that the server does not start.
     ///   A later failure is logged, and the value is tried again.
     public func run() async throws {
-        let wasMade = Mutex(false)
+        let wasMade = ClientMutex(false)
         try await service.background { [self] client in
+            var isFailing = false
             while true {
                 let session = client.sessionNumber
                 do {
                     _ = try await promise(for: client).value
                     wasMade.withLock { $0 = true }
+                    if isFailing { service.logger.info("a value of perSession has been made again") }
+                    isFailing = false
                 } catch {
                     // `background` begins again if the session has changed.
                     guard wasMade.withLock({ $0 }), client.sessionNumber == session else { throw error }
                     try Task.checkCancellation()
-                    service.logger.error(
-                        "a value of perSession cannot be made; trying again", metadata: ["why": "\(error)"])
+                    // The cause has an entry of its own, which is not repeated for each attempt.
+                    if !isFailing {
+                        service.logger.error("a value of perSession cannot be made; trying again")
+                    }
+                    isFailing = true
                     try await Task.sleep(for: Self.retryDelay)
                 }
                 try await Task.sleep(for: Self.checkInterval)

@@ -145,7 +145,11 @@ def test_a_cluster_that_cannot_start_again_ends_the_server(tmp_path):
 def test_a_value_that_could_not_be_made_is_tried_again(program, tmp_path):
     variables = machine(tmp_path, sys.executable) | {"START": "int(open('start').read())"}
     with Server(program, tmp_path, variables) as server:
-        assert "FileNotFoundError" in server.ask("count")
+        for _ in range(3):
+            assert "FileNotFoundError" in server.ask("count")
+        assert "ZeroDivisionError" in server.ask("python 1 // 0")
+        eventually(lambda: "ZeroDivisionError" in server.log, "a failed call is logged")
+        assert server.log.count("raised FileNotFoundError") == 1
         (tmp_path / "start").write_text("5")
         for _ in range(8):
             server.send("count")

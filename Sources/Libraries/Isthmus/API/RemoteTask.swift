@@ -39,12 +39,17 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
                 if let error = try await outcome.error { throw error }
                 return nothing
             }
-            return switch await handle.value() {
-            case .outcome(let outcome) where handle.entry.isAttached && pickledBytes != nil:
-                try await converted(outcome)
-            case .outcome(let outcome): try outcome.value(as: Value.self, of: handle.entry)
-            case .failed(let error): throw error
-            case .interrupted: throw CancellationError()
+            do {
+                return switch await handle.value() {
+                case .outcome(let outcome) where handle.entry.isAttached && pickledBytes != nil:
+                    try await converted(outcome)
+                case .outcome(let outcome): try outcome.value(as: Value.self, of: handle.entry)
+                case .failed(let error): throw error
+                case .interrupted: throw CancellationError()
+                }
+            } catch {
+                handle.session.forwarder.failures.note(error)
+                throw error
             }
         }
     }

@@ -94,6 +94,7 @@ final class MapRun {
         } catch {
             isAtEnd = true
             cancel()
+            lease.session.forwarder.failures.note(error)
             throw error
         }
     }
@@ -110,9 +111,9 @@ final class MapRun {
     }
 
     private func cancel() {
-        watcher?.cancel()
-        for case let chunk? in pending[firstPending...] where chunk.task.entry.end == nil {
-            chunk.task.stopReading()
+        outsideLocks { [watcher, chunks = pending[firstPending...]] in
+            watcher?.cancel()
+            for case let chunk? in chunks where chunk.task.entry.end == nil { chunk.task.stopReading() }
         }
         pending = []
         firstPending = 0

@@ -20,10 +20,12 @@ struct PythonReply: Sendable {
     let entry: TaskEntry
     /// Made at once, so that the object is released even if nobody asks for it.
     let reference: PythonReference?
+    private let failures: FailureLog
 
     init(_ outcome: ReceivedOutcome, _ entry: TaskEntry, _ process: PythonProcess, number: Int) throws {
         let form = try outcome.neutralValue(of: entry)
         (self.outcome, self.entry) = (outcome, entry)
+        failures = process.lease.session.forwarder.failures
         let parts = form.listed
         if parts.count < 2 {
             (kind, content, reference) = (.object, form, PythonReference(process, number, form: form))
@@ -48,6 +50,7 @@ struct PythonReply: Sendable {
             let detail = "the Python value does not fit the type \(Value.self): \(error)"
             var failure = outcome.failure(of: entry, detail: detail)
             failure.isOfHandle = true
+            failures.note(IsthmusError.resultNotDecodable(failure))
             throw .resultNotDecodable(failure)
         }
     }

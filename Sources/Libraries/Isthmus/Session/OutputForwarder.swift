@@ -1,7 +1,6 @@
 import Dispatch
 import Logging
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 
@@ -23,26 +22,30 @@ final class OutputForwarder: Sendable {
     }
 
     private let queue = DispatchQueue(label: "isthmus-output")
-    private let state = Mutex((bytes: 0, dropped: 0))
+    private let state = ClientMutex((bytes: 0, dropped: 0))
     private let prints: Bool
     let printsInterpreters: Bool
     private let logger: Logger?
 
     /// How much of both streams of running calls of interpreters is printed already.
-    private let live = Mutex<[TaskID: [Int]]>([:])
+    private let live = ClientMutex<[TaskID: [Int]]>([:])
 
     private let drivers = DriverOutput()
+    let failures: FailureLog
 
     init(_ settings: ClientSettings) {
         prints = settings.forwardOutput
         printsInterpreters = settings.forwardsInterpreters
         logger = settings.logger
+        failures = FailureLog(queue: queue)
     }
 
     /// Prints the output of an outcome, if it has any.
     func arrived(_ outcome: ReceivedOutcome, of entry: TaskEntry) {
         let isPlain = printsInterpreters && entry.options.isOfInterpreter
-        if !prints, !isPlain, entry.options.placement.drives != nil { warn(ofDriver: outcome) }
+        let mayHaveNotices = entry.options.isOfInterpreter || entry.options.placement.drives != nil
+        if !prints, !isPlain, mayHaveNotices { showNotices(of: outcome) }
+        if outcome.head.status != .value { failures.note(outcome.error(of: entry)) }
         guard prints || isPlain || logger != nil else { return }
         if follows(entry), !show(drivers.rest(outcome, of: entry.id)) { state.withLock { $0.dropped += 1 } }
         let shown = isPlain ? live.withLock { $0.removeValue(forKey: entry.id) } : nil
@@ -81,13 +84,16 @@ final class OutputForwarder: Sendable {
         }
     }
 
-    /// Shows what a driver's executor says about it, such as that files have stayed on its machine.
-    private func warn(ofDriver outcome: ReceivedOutcome) {
+    /// Shows the warnings of Isthmus in output that is not printed, such as that the files of a driver have
+    /// stayed on its machine.
+    private func showNotices(of outcome: ReceivedOutcome) {
         guard outcome.head.reason != .dependencyFailed,
             let errors = outcome.parts.first(where: { $0.kind == .standardError })
         else { return }
         for line in errors.bytes.array.split(separator: UInt8(ascii: "\n"))
-        where line.starts(with: "isthmus: this driver ".utf8) {
+        where line.starts(with: "isthmus: this driver ".utf8)
+            || line.starts(with: "isthmus: this interpreter ".utf8)
+        {
             let text = String(decoding: line, as: UTF8.self)
             queue.async { [logger] in
                 if let logger { logger.warning("\(text)") } else { StandardStream.error.write(text + "\n") }

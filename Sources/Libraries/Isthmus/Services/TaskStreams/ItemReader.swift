@@ -1,4 +1,3 @@
-import Synchronization
 import TaskModel
 import Wire
 
@@ -14,7 +13,7 @@ final class ItemReader: Sendable {
     let handle: TaskHandle
     private let function: TaskFunction
     private let batches: ServiceStream<[EncodedValue]>
-    private let state = Mutex(State())
+    private let state = ClientMutex(State())
 
     init(_ batches: ServiceStream<[EncodedValue]>, _ handle: TaskHandle, _ function: TaskFunction) {
         (self.batches, self.handle, self.function) = (batches, handle, function)
@@ -27,10 +26,14 @@ final class ItemReader: Sendable {
         }
     }
 
-    deinit { close() }
+    deinit { outsideLocks { [handle, batches] in ItemReader.stop(handle, batches) } }
 
     func close() {
         state.withLock { ($0.items, $0.isClosed) = ([], true) }
+        Self.stop(handle, batches)
+    }
+
+    private static func stop(_ handle: TaskHandle, _ batches: ServiceStream<[EncodedValue]>) {
         if handle.entry.end == nil { handle.stopReading() }
         batches.close()
     }
@@ -45,6 +48,7 @@ final class ItemReader: Sendable {
             return try await RemoteTask<Item>(handle: attached).value
         } catch {
             close()
+            handle.session.forwarder.failures.note(error)
             throw error
         }
     }
