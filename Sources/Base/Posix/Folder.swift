@@ -7,14 +7,18 @@ package final class Folder: Sendable {
 
     /// Opens a directory that this user can write to, and nobody outside its groups. If it does not exist,
     /// it is created durably with mode 0700.
-    package init(path: String) throws(PosixError) {
+    /// - Parameter ofAnyOwner: accepts any owner and group, for an administrator who edits a service's files.
+    package init(path: String, ofAnyOwner: Bool = false) throws(PosixError) {
         if unsafe access(path, F_OK) != 0 { try makePrivateDirectory(path) }
         let folder = FileDescriptor(
             owning: try checked("open \(path)", unsafe Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)))
         _ = try checked("write to \(path)", unsafe access(path, W_OK | X_OK))
         var status = stat()
         _ = try checked("stat \(path)", unsafe fstat(folder.rawValue, &status))
-        guard status.isClosed(for: 0o2) else {
+        if ofAnyOwner, status.st_mode & 0o2 != 0 {
+            throw PosixError("use \(path), which other users can change (chmod o-w it)", code: EPERM)
+        }
+        guard ofAnyOwner || status.isClosed(for: 0o2) else {
             throw PosixError(
                 "use \(path), which other users can change (chown it, chmod 700 it)", code: EPERM)
         }
@@ -140,6 +144,20 @@ package final class FolderFile {
         } catch {
             throw PosixError("write \(path) at offset \(offset)", code: error.code)
         }
+    }
+
+    /// Takes the owner, group and mode of the file that this one is going to replace.
+    package func copyAccess(from original: String) throws(PosixError) {
+        var status = stat()
+        _ = try checked("stat \(original)", unsafe stat(original, &status))
+        let code = fchown(descriptor.rawValue, status.st_uid, status.st_gid) == 0 ? 0 : errno
+        // After `chown USER`, a file often has a group that its owner cannot assign, and that grants nothing.
+        guard code == 0 || (status.st_uid == geteuid() && status.st_mode & 0o070 == 0) else {
+            let owners = "\(status.st_uid):\(status.st_gid)"
+            throw PosixError(
+                "keep the owner and group (\(owners)) of \(original) (run this as root)", code: code)
+        }
+        _ = try checked("chmod \(path)", fchmod(descriptor.rawValue, status.st_mode & 0o777))
     }
 
     package func truncate(to size: Int) throws(PosixError) {

@@ -34,16 +34,37 @@ extension stat {
         guard st_uid == geteuid() || st_uid == 0, st_mode & permissions == 0 else { return false }
         return st_mode & (permissions << 3) == 0 || CurrentUser.isIn(group: st_gid)
     }
+
+    /// Why a file is not private, and what to do. A service may read the same file as its owner or through
+    /// its group, so the advice takes access away only from all other users.
+    fileprivate func exposure(ofAnyOwner: Bool) -> String {
+        let isOwn = st_uid == geteuid()
+        if !ofAnyOwner, !isOwn, st_uid != 0 {
+            return "which belongs to another user (\(st_uid)): run this as that user, or use your own copy"
+        }
+        if st_mode & 0o7 == 0 {
+            return "which a group (\(st_gid)) can read that this process is not in: run this as a member of "
+                + "that group, or make your own copy and chmod 600 the copy"
+        }
+        if isOwn, st_gid == getegid() { return "which others can read: chmod 600 it" }
+        if ofAnyOwner || isOwn || CurrentUser.isIn(group: st_gid) {
+            return "which others can read: chmod o= it"
+        }
+        return "which others can read: chgrp it to a group of this process (\(getegid())), and chmod 640 it"
+    }
 }
 
 /// Reads a file, to which nobody outside this process's user and groups may have access.
-package func readPrivateFile(_ path: String, bytesMax: Int) throws(PosixError) -> [UInt8] {
+/// - Parameter ofAnyOwner: accepts any owner and group, for an administrator who edits a service's file.
+package func readPrivateFile(_ path: String, bytesMax: Int, ofAnyOwner: Bool = false) throws(PosixError)
+    -> [UInt8]
+{
     let path = CurrentUser.expandingHome(in: path)
     let file = FileDescriptor(owning: try checked("open \(path)", unsafe open(path, O_RDONLY | O_CLOEXEC)))
     var status = stat()
     _ = try checked("stat \(path)", unsafe fstat(file.rawValue, &status))
-    guard status.isClosed(for: 0o7) else {
-        throw PosixError("use \(path), which others can read: chmod 600 it", code: EPERM)
+    guard ofAnyOwner ? status.st_mode & 0o7 == 0 : status.isClosed(for: 0o7) else {
+        throw PosixError("use \(path), \(status.exposure(ofAnyOwner: ofAnyOwner))", code: EPERM)
     }
     var bytes: [UInt8] = []
     var buffer = [UInt8](repeating: 0, count: 4_096)
@@ -52,6 +73,21 @@ package func readPrivateFile(_ path: String, bytesMax: Int) throws(PosixError) -
         bytes.append(contentsOf: buffer[..<count])
         guard bytes.count <= bytesMax else { throw PosixError("read \(path)", code: EFBIG) }
     }
+}
+
+/// The file that a path names, after all symbolic links. Like the kernel's `protected_symlinks`, it refuses
+/// a link with which another user could make this process change a file that is not that user's.
+package func trustedTarget(of path: String) throws(PosixError) -> String {
+    var link = stat()
+    var target = stat()
+    var resolved = [CChar](repeating: 0, count: Int(PATH_MAX))
+    _ = try checked("stat \(path)", unsafe lstat(path, &link))
+    guard unsafe realpath(path, &resolved) != nil else { throw PosixError("resolve \(path)") }
+    _ = try checked("stat \(path)", unsafe lstat(resolved, &target))
+    guard [0, geteuid(), target.st_uid].contains(link.st_uid) else {
+        throw PosixError("follow \(path), a link of another user: run this as that user", code: EPERM)
+    }
+    return String(nulTerminated: resolved)
 }
 
 /// Writes a new file of mode 0600. Throws if it exists.

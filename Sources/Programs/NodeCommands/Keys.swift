@@ -11,8 +11,8 @@ package struct Keys: ParsableCommand {
         discussion: """
             Writes scheduler.key, client.key, worker.key, operator.key and authorized (the keys that the \
             scheduler admits), each readable by you alone. The scheduler takes the folder, every other \
-            process its own file. Existing keys are never overwritten. A scheduler that runs follows \
-            --add and --revoke within seconds.
+            process its own file. Existing keys are never overwritten. --add and --revoke wait until \
+            a running scheduler has confirmed the change.
             """)
 
     @Option(help: ArgumentHelp("Folder to write to; made with mode 0700 if missing.", valueName: "dir"))
@@ -84,25 +84,47 @@ package struct Keys: ParsableCommand {
     }
 
     private func addKey(_ name: String, to folder: String) throws {
-        let path = try KeyFolder(editing: folder).add(name, as: try addedRole())
-        try Screen.show(
-            """
-            Wrote \(path). Copy it to where it is needed, over a safe channel.
-            A scheduler with this folder admits it after a second. Copy `authorized` to all other schedulers.
-
-            """)
+        let change = try KeyFolder(editing: folder).add(name, as: try addedRole())
+        try Screen.show("Wrote \(folder)/\(name).key. Copy it to where it is needed, over a safe channel.\n")
+        try report(
+            change, confirmed: "The running scheduler admits \(name).",
+            otherwise: "\(name) cannot connect yet", in: folder)
     }
 
     private func revokeKey(_ name: String, in folder: String) throws {
-        let roles = try KeyFolder(editing: folder).revoke(name)
-        let gossip =
-            "Its holder still has the gossip key; see docs/deploy/network.md for how to change that.\n"
-        try Screen.show(
-            """
-            Revoked \(name). A scheduler with this folder ends its sessions after three seconds.
-            Copy `authorized` to all other schedulers.
-            \(roles.contains(.worker) ? gossip : "")
-            """)
+        let change = try KeyFolder(editing: folder).revoke(name)
+        try Screen.show("Removed \(name) from \(folder)/authorized.\n")
+        if change.roles.contains(.worker) {
+            try Screen.show(
+                "Its holder still has the gossip key; see docs/deploy/network.md for how to change that.\n")
+        }
+        try report(
+            change, confirmed: "Revoked \(name): the running scheduler has ended its sessions.",
+            otherwise: "\(name) can still connect", in: folder)
+    }
+
+    /// Waits for the scheduler, and says only what it has confirmed.
+    private func report(_ change: KeyChange, confirmed: String, otherwise: String, in folder: String) throws {
+        switch change.awaitAnswer() {
+        case .confirmed:
+            try Screen.show("\(confirmed) Copy `authorized` to all other schedulers.\n")
+        case .noScheduler:
+            try Screen.show(
+                """
+                No scheduler has confirmed this, because none was seen running with this folder.
+                Copy `authorized` to all schedulers. Each that runs logs "the list of keys has changed".
+
+                """)
+        case .listUnusable:
+            throw CommandFailure(
+                "\(otherwise): the running scheduler cannot use \(folder)/authorized, and its log says why. "
+                    + "Its user has to own the file, or read it through the group of a file that root owns. "
+                    + "The change takes effect as soon as the file is mended")
+        case .late:
+            throw CommandFailure(
+                "\(otherwise): a running scheduler has not taken the change. Check that it is not stopped "
+                    + "and that it reads \(folder)/authorized; it logs \"the list of keys has changed\"")
+        }
     }
 
     private func addGossipKey(to folder: String) throws {

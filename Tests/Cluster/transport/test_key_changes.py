@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import stat
 import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -50,7 +52,7 @@ def test_only_the_holders_of_revoked_keys_are_disturbed(cluster, is_durable):
     waiting = guest.submit(tasks.double, 1)
 
     cluster.expected_dead.add("spot")
-    assert edit(keys, "--revoke", "guest").returncode == 0
+    assert "Revoked guest" in edit(keys, "--revoke", "guest").stdout
     assert "gossip" in edit(keys, "--revoke", "spot").stdout
     with pytest.raises(isthmus.SessionRefused, match="revoked"):
         waiting.result(DEADLINE_SECONDS)
@@ -109,6 +111,84 @@ def test_a_list_that_is_not_whole_changes_nothing(cluster):
     listed.write_text("\n".join(whole.splitlines()[:-1]).replace(" client\n", " renamed\n"))
     eventually(lambda: not late.is_open, "the deleted key is revoked")
     assert client.queue("alive").get(timeout=DEADLINE_SECONDS).value == 1
+
+
+#: A user and a group that this process is not.
+SERVICE = 54_321
+
+
+def give_away(keys: Path, user: int, mode: int) -> None:
+    for path in keys.iterdir():
+        os.chown(path, user, SERVICE)
+        path.chmod(mode)
+    os.chown(keys, user, SERVICE)
+    keys.chmod(0o750)
+
+
+def access_of(*paths: Path) -> set[tuple[int, int, int]]:
+    return {(one.st_uid, one.st_gid, stat.S_IMODE(one.st_mode)) for one in map(Path.stat, paths)}
+
+
+@pytest.mark.needs("root")
+def test_root_revokes_a_key_of_a_scheduler_that_reads_through_its_group(cluster):
+    keys, home = cluster.make_keys(), cluster.directory / "home"
+    guest = shutil.copy(keys / "client.key", cluster.directory)
+    give_away(keys, 0, 0o640)
+    home.mkdir(0o700)
+    os.chown(home, SERVICE, SERVICE)
+    cluster.directory.chmod(0o755)
+    # The user changes only after the program is open, because the checkout may be private.
+    as_service = f"""if True:
+        import os, sys
+        program = os.open(sys.argv[1], os.O_RDONLY)
+        os.setgroups([]), os.setgid({SERVICE}), os.setuid({SERVICE})
+        os.execve(program, sys.argv[1:], os.environ)
+    """
+    arguments = ("--directory", str(home), "--listen", "tcp://127.0.0.1:0", "--keys", str(keys))
+    cluster.start("scheduler", "scheduler", *arguments, prefix=(sys.executable, "-c", as_service))
+    address = cluster.ready("scheduler")["addresses"][-1]
+
+    assert "admits late" in edit(keys, "--add", "late").stdout
+    cluster.clients.append(isthmus.Client(address, keys=keys / "late.key"))
+    assert "Revoked client" in edit(keys, "--revoke", "client").stdout
+    with pytest.raises(isthmus.SessionRefused, match="does not accept"):
+        isthmus.Client(address, keys=guest)
+    assert access_of(keys / "authorized") == {(0, SERVICE, 0o640)}
+
+    (keys / "authorized").chmod(0o600)
+    done = edit(keys, "--revoke", "late")
+    assert (done.returncode, "Revoked" in done.stdout) == (1, False)
+    assert "late can still connect" in done.stderr
+    eventually(lambda: "Permission denied" in cluster.log("scheduler"), "the scheduler says why")
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize(("user", "mode"), [(0, 0o440), (SERVICE, 0o600)])
+def test_owner_group_and_mode_stay(cluster, user, mode):
+    keys = cluster.make_keys()
+    files = [keys / name for name in ("authorized", "scheduler.key", "worker.key")]
+    for path in files:
+        path.write_text(
+            "".join(f"{line}\n" for line in path.read_text().splitlines() if "gossip " not in line)
+        )
+    give_away(keys, user, mode)
+    for arguments in [("--add-gossip",), ("--add", "spot", "--role", "worker"), ("--revoke", "client")]:
+        done = edit(keys, *arguments)
+        assert done.returncode == 0, done.stderr
+        assert access_of(*files) == {(user, SERVICE, mode)}
+    files[0].chmod(0o644)
+    assert "chmod o= it" in edit(keys, "--revoke", "spot").stderr
+
+
+def test_a_linked_list_stays_linked_and_nothing_is_claimed_without_a_scheduler(cluster):
+    keys, shared = cluster.make_keys(), cluster.directory / "shared"
+    (keys / "authorized").rename(shared)
+    (keys / "authorized").symlink_to(shared)
+    done = edit(keys, "--revoke", "client")
+    assert (done.returncode, "Revoked" in done.stdout) == (0, False)
+    assert "No scheduler has confirmed" in done.stdout
+    assert (keys / "authorized").is_symlink()
+    assert "client" not in shared.read_text()
 
 
 def test_editors_take_turns_and_refuse_mistakes(cluster):

@@ -20,9 +20,9 @@ struct AllowList: Sendable {
     /// The key of each line that has one, by the number of the line.
     private(set) var lines: [Int: AuthorizedKey] = [:]
 
-    init(readingFolder folder: String) throws(TransportError) {
+    init(readingFolder folder: String, ofAnyOwner: Bool = false) throws(TransportError) {
         let path = "\(folder)/\(Self.fileName)"
-        try self.init(try privateBytes(path), at: path)
+        try self.init(try privateBytes(path, ofAnyOwner: ofAnyOwner), at: path)
     }
 
     init(_ bytes: [UInt8], at path: String) throws(TransportError) {
@@ -46,7 +46,8 @@ struct AllowList: Sendable {
 }
 
 /// Adds keys to the folder of a scheduler, and revokes them. A scheduler that runs sees the old list or the
-/// new one, and two editors take turns.
+/// new one, and two editors take turns. The editor may be root, while the scheduler reads the files as their
+/// owner or through their group.
 package final class KeyFolder {
     private let folder: Folder
     private let list: AllowList
@@ -58,7 +59,7 @@ package final class KeyFolder {
                 "\(path) has no file `authorized`: give the folder that the scheduler has as --keys")
         }
         do {
-            folder = try Folder(path: path)
+            folder = try Folder(path: path, ofAnyOwner: true)
             var poller = try Poller()
             let end = MonotonicClock.now + Limits.keyFolderLockTime
             while try !folder.tryLock() {
@@ -69,17 +70,18 @@ package final class KeyFolder {
         } catch {
             throw TransportError("cannot change the keys in \(path): \(error)")
         }
-        list = try AllowList(readingFolder: path)
+        list = try AllowList(readingFolder: path, ofAnyOwner: true)
     }
 
-    /// Writes the file NAME.key, and returns its path.
-    package func add(_ name: String, as role: Role) throws(TransportError) -> String {
+    /// Writes the file NAME.key, and lists its key.
+    package func add(_ name: String, as role: Role) throws(TransportError) -> KeyChange {
+        defer { folder.unlock() }
         guard !list.lines.values.contains(where: { $0.name == name }) else {
             throw TransportError("\(list.path) has a key named \(name): choose another name, or revoke it")
         }
         let (path, ofScheduler) = ("\(folder.path)/\(name).key", "\(folder.path)/scheduler.key")
-        let scheduler = try SchedulerKeys(readingFolder: folder.path).pair.publicKey
-        let gossip = role == .worker ? try GossipKey(reading: ofScheduler) : nil
+        let scheduler = try KeyFile(reading: ofScheduler, ofAnyOwner: true).pair().publicKey
+        let gossip = role == .worker ? try GossipKey(reading: ofScheduler, ofAnyOwner: true) : nil
         let publicKey: String
         do {
             publicKey = try writePeerKey(at: path, role: role, scheduler: scheduler, gossip: gossip)
@@ -95,11 +97,12 @@ package final class KeyFolder {
             removeFile(path)
             throw error
         }
-        return path
+        return KeyChange(folder: folder.path, publicKeys: [publicKey], roles: [role], admits: true)
     }
 
-    /// Removes all lines of the keys with this name, and returns their roles.
-    package func revoke(_ name: String) throws(TransportError) -> Set<Role> {
+    /// Removes all lines of the keys with this name.
+    package func revoke(_ name: String) throws(TransportError) -> KeyChange {
+        defer { folder.unlock() }
         let revoked = list.lines.values.filter { $0.name == name }
         let publicKeys = Set(revoked.map(\.publicKey))
         guard !revoked.isEmpty else {
@@ -114,20 +117,32 @@ package final class KeyFolder {
             list.lines[line.number].map { !publicKeys.contains($0.publicKey) } ?? true
         }
         try replaceList(with: kept.map(\.text))
-        return Set(revoked.map(\.role))
+        let roles = Set(revoked.map(\.role))
+        return KeyChange(folder: folder.path, publicKeys: publicKeys, roles: roles, admits: false)
     }
 
     private func replaceList(with lines: [String]) throws(TransportError) {
-        let (draft, bytes) = (AllowList.fileName + ".draft", Array(lines.map { $0 + "\n" }.joined().utf8))
+        let bytes = Array(lines.map { $0 + "\n" }.joined().utf8)
         guard bytes.count <= Limits.keyFileBytesMax else {
             throw TransportError("\(list.path) would exceed \(Limits.keyFileBytesMax) bytes: revoke old keys")
         }
         do {
-            let file = try folder.open(draft, creates: true)
-            try file.write(bytes, at: 0)
-            try file.sync()
-            try folder.rename(draft, to: AllowList.fileName)
-            try folder.sync()
+            // A symbolic link stays, because other schedulers may read the file behind it.
+            let parts = try trustedTarget(of: list.path).split(separator: "/").map(String.init)
+            let home = try Folder(path: "/" + parts.dropLast().joined(separator: "/"), ofAnyOwner: true)
+            let name = parts[parts.count - 1]
+            let draft = name + ".draft"
+            let file = try home.open(draft, creates: true)
+            do {
+                try file.copyAccess(from: list.path)
+                try file.write(bytes, at: 0)
+                try file.sync()
+                try home.rename(draft, to: name)
+            } catch {
+                removeFile("\(home.path)/\(draft)")
+                throw error
+            }
+            try home.sync()
         } catch {
             throw TransportError("cannot \(error)")
         }

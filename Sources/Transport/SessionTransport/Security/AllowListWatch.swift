@@ -30,21 +30,46 @@ package final class AllowListWatch: Sendable {
         var last: Result<[UInt8], TransportError>
         /// How many readings in a row have repeated `last`.
         var repeats = 0
+        /// Whether `last` has been reported as unusable.
+        var isUnusable = false
     }
 
     private let path: String
     private let state: Mutex<State>
+    /// It has a lock of its own, because marking a file may wait for the disk.
+    private let shown: Mutex<KeysInForce?>
 
     package init(_ keys: SchedulerKeys) {
         path = keys.list.path
         state = Mutex(State(inForce: keys.list, last: .success(keys.list.bytes)))
+        // Without marks, `isthmus keys` says that it has seen no scheduler.
+        shown = Mutex(try? KeysInForce(of: keys))
     }
 
     /// Call it once per `Limits.allowListInterval`.
     package func look() -> News? {
+        let news = read()
+        let latest = state.withLock { state in
+            if case .unusable = news { state.isUnusable = true }
+            return state
+        }
+        // Only a list that the acceptor has taken is in force.
+        guard latest.isTaken else { return news }
+        shown.withLock { shown in
+            do {
+                try shown?.show(latest.inForce, isFileUnusable: latest.isUnusable)
+            } catch {
+                shown = nil
+            }
+        }
+        return news
+    }
+
+    private func read() -> News? {
         let reading = Result { () throws(TransportError) in try privateBytes(path) }
         let (old, repeats) = state.withLock { state in
             state.repeats = reading == state.last ? state.repeats + 1 : 0
+            if state.repeats == 0 { state.isUnusable = false }
             state.last = reading
             return (state.inForce, state.repeats)
         }

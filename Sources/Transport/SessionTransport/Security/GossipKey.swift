@@ -11,8 +11,9 @@ package struct GossipKey: Equatable, Sendable {
     init() { bytes = (0..<Self.byteCount).map { _ in UInt8(truncatingIfNeeded: randomUInt64()) } }
 
     /// Nil if the file has no such line.
-    package init?(reading path: String) throws(TransportError) {
-        guard let line = try privateLines(path).last(where: { $0.words()[0] == "gossip" }) else { return nil }
+    package init?(reading path: String, ofAnyOwner: Bool = false) throws(TransportError) {
+        let lines = try privateLines(path, ofAnyOwner: ofAnyOwner)
+        guard let line = lines.last(where: { $0.words()[0] == "gossip" }) else { return nil }
         let (words, place) = (line.words(), "\(path), line \(line.number)")
         if words.count > 1, let version = UInt8(words[1]), version > 1 {
             throw TransportError("\(place): the gossip key has version \(version); upgrade isthmus to use it")
@@ -31,19 +32,19 @@ package struct GossipKey: Equatable, Sendable {
 
     /// Appends the key to those files of a folder that lack it, and returns their names.
     package static func add(toFolder folder: String) throws(TransportError) -> [String] {
-        let ofScheduler = try GossipKey(reading: folder + "/scheduler.key")
+        let ofScheduler = try GossipKey(reading: folder + "/scheduler.key", ofAnyOwner: true)
         do {
-            let opened = try Folder(path: folder)
+            let opened = try Folder(path: folder, ofAnyOwner: true)
             // It may have been moved to the workers.
             let hasWorker = try opened.list().contains("worker.key")
-            let ofWorker = hasWorker ? try GossipKey(reading: folder + "/worker.key") : nil
+            let ofWorker = hasWorker ? try GossipKey(reading: folder + "/worker.key", ofAnyOwner: true) : nil
             let key = ofScheduler ?? ofWorker ?? GossipKey()
             guard ofWorker ?? key == key else {
                 throw TransportError("scheduler.key and worker.key have different ones; delete one line")
             }
             var names = ofScheduler == nil ? ["scheduler.key"] : []
             if hasWorker, ofWorker == nil { names.append("worker.key") }
-            for name in names { try key.append(to: try opened.open(name)) }
+            for name in names { try key.append(to: try opened.open(trustedTarget(of: "\(folder)/\(name)"))) }
             return names
         } catch {
             throw TransportError("cannot add a gossip key to \(folder): \(error)")

@@ -26,6 +26,7 @@ package struct PeerKeys: Sendable {
 /// The keys that the scheduler needs to listen on tcp: its own pair and the allow-list.
 package struct SchedulerKeys: Sendable {
     let pair: KeyPair
+    let folder: String
     var list: AllowList
 
     var curve: CurveKeys {
@@ -36,6 +37,7 @@ package struct SchedulerKeys: Sendable {
     package init(readingFolder folder: String) throws(TransportError) {
         pair = try KeyFile(reading: folder + "/scheduler.key").pair()
         list = try AllowList(readingFolder: folder)
+        self.folder = folder
     }
 }
 
@@ -83,13 +85,13 @@ extension Role {
 }
 
 /// A key file, which consists of lines `name value`.
-private struct KeyFile {
+struct KeyFile {
     let path: String
     private var values: [String: (text: String, place: String)] = [:]
 
-    init(reading path: String) throws(TransportError) {
+    init(reading path: String, ofAnyOwner: Bool = false) throws(TransportError) {
         self.path = path
-        for line in try privateLines(path) {
+        for line in try privateLines(path, ofAnyOwner: ofAnyOwner) {
             let words = line.words(atMost: 2)
             values[words[0]] = (words.count == 2 ? words[1] : "", "\(path), line \(line.number)")
         }
@@ -124,13 +126,13 @@ private struct KeyFile {
 }
 
 /// The lines of a file that only this user can access, without empty lines and comments.
-func privateLines(_ path: String) throws(TransportError) -> [TypedLine] {
-    TypedLine.all(in: try privateBytes(path)).filter { !$0.text.hasPrefix("#") }
+func privateLines(_ path: String, ofAnyOwner: Bool = false) throws(TransportError) -> [TypedLine] {
+    TypedLine.all(in: try privateBytes(path, ofAnyOwner: ofAnyOwner)).filter { !$0.text.hasPrefix("#") }
 }
 
-func privateBytes(_ path: String) throws(TransportError) -> [UInt8] {
+func privateBytes(_ path: String, ofAnyOwner: Bool = false) throws(TransportError) -> [UInt8] {
     do {
-        return try readPrivateFile(path, bytesMax: Limits.keyFileBytesMax)
+        return try readPrivateFile(path, bytesMax: Limits.keyFileBytesMax, ofAnyOwner: ofAnyOwner)
     } catch {
         throw TransportError("\(error)")
     }

@@ -36,7 +36,7 @@ def read_keys(path: str | os.PathLike[str]) -> Keys:
         # Kubernetes adds the bits of a group of the process to the files of a volume.
         if mode & (0o007 if status.st_gid in {os.getegid(), *os.getgroups()} else 0o077):
             raise ClusterError(
-                f"{place} can be read by others (mode {mode:04o}): run `chmod 600 {place}`, and make new "
+                f"{place} can be read by others (mode {mode:04o}): {_remedy(place, status)}, and make new "
                 "keys if somebody may have read it"
             )
         content = place.read_bytes()
@@ -72,6 +72,18 @@ def read_keys(path: str | os.PathLike[str]) -> Keys:
         found["secret"].encode(),
         found["scheduler"].encode(),
     )
+
+
+def _remedy(place: Path, status: os.stat_result) -> str:
+    """Advice that leaves the file readable for this process, and for a service in the file's group."""
+    is_own = status.st_uid == os.geteuid()
+    if not status.st_mode & 0o007:
+        return f"run as a member of its group ({status.st_gid}), or make your own copy and chmod 600 the copy"
+    if is_own and status.st_gid == os.getegid():
+        return f"run `chmod 600 {place}`"
+    if is_own or status.st_gid in {os.getegid(), *os.getgroups()}:
+        return f"run `chmod o= {place}`"
+    return f"run `chgrp {os.getegid()} {place}` and `chmod 640 {place}`"
 
 
 def _is_key(text: str) -> bool:
