@@ -74,11 +74,17 @@ static int address_towards(const struct addrinfo *peer, char *address, size_t ca
 }
 
 int cposix_address_towards(const char *host, char *address, size_t capacity) {
-    // The same family as the connection to that host.
-    struct addrinfo hints = {.ai_family = strchr(host, ':') ? AF_INET6 : AF_INET, .ai_socktype = SOCK_DGRAM};
+    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_DGRAM};
     struct addrinfo *peers;
     if (getaddrinfo(host, "9", &hints, &peers) != 0) return -1;
-    int result = address_towards(peers, address, capacity);
+    // IPv4 first, like the connection to that host.
+    const int families[] = {AF_INET, AF_INET6};
+    int result = -1;
+    for (int place = 0; place < 2; place++) {
+        for (struct addrinfo *peer = peers; peer && result != 0; peer = peer->ai_next) {
+            if (peer->ai_family == families[place]) result = address_towards(peer, address, capacity);
+        }
+    }
     freeaddrinfo(peers);
     return result;
 }

@@ -55,7 +55,8 @@ static int socket_for(union address *address, uint16_t port) {
 int cposix_tcp_listen(const char *host, uint16_t port, int backlog) {
     union address address = {.v6 = {0}};
     if (!look_up(strcmp(host, "*") == 0 ? "0.0.0.0" : host, AF_UNSPEC, AI_NUMERICHOST, &address)
-        && !look_up_interface(host, &address) && !look_up(host, AF_INET, 0, &address)) {
+        && !look_up_interface(host, &address) && !look_up(host, AF_INET, 0, &address)
+        && !look_up(host, AF_INET6, 0, &address)) {
         return fail(-1, EADDRNOTAVAIL);
     }
     int made = socket_for(&address, port);

@@ -42,6 +42,7 @@ final class GossipServer: Sendable {
     let settings: GossipSettings
     let logger = Logger(label: "gossip")
     private let mailbox: Mailbox<GossipEvent>
+    private let runs = Atomic<UInt64>(0)
     private let latest = Mutex(GossipSnapshot())
 
     init(_ settings: GossipSettings) throws {
@@ -66,8 +67,8 @@ final class GossipServer: Sendable {
         let thread = try OSThread(name: "isthmus gossip") { [self] in
             let core = Gossip(
                 id, profile, policy: settings.policy, seed: randomUInt64(), now: MonotonicClock.now)
-            var loop = GossipLoop(
-                core: core, seal: PacketSeal(settings.key, for: id), socket: socket, logger: logger)
+            let seal = PacketSeal(settings.key, for: id, run: runs.add(1, ordering: .relaxed).oldValue)
+            var loop = GossipLoop(core: core, seal: seal, socket: socket, logger: logger)
             do {
                 try loop.run(mailbox) { snapshot in latest.withLock { $0 = snapshot } }
             } catch {

@@ -32,12 +32,14 @@ struct PacketSeal {
     private let secret: [UInt8]
     private let ownCipher: AEAD
     private let cluster: UInt32
-    private var counter: UInt64 = 0
+    private var counter: UInt64
     private var windows: [MemberID: Window] = [:]
     private var olderWindows: [MemberID: Window] = [:]
 
-    init(_ key: GossipKey, for id: MemberID) {
+    /// - Parameter run: how many seals this id has had before. Each has its own range of nonces.
+    init(_ key: GossipKey, for id: MemberID, run: UInt64 = 0) {
         self.id = id
+        counter = run << 56
         secret = key.bytes
         ownCipher = Self.cipher(of: id, secret)
         let mark = hmacSHA256(of: Array("isthmus gossip cluster".utf8), key: secret)

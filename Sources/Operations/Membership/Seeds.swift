@@ -37,7 +37,7 @@ package struct NamedEndpoint: Hashable, Sendable {
         (self.host, self.port) = (String(host), port)
     }
 
-    /// IPv4 first, which sessions use for a name too. It may block for seconds.
+    /// IPv4 first, which sessions try first too. It may block for seconds.
     func resolve() -> [Endpoint] {
         let all = InternetHost.resolve(host).map { Endpoint(host: $0, port: port) }
         return all.filter(\.isIPv4) + all.filter { !$0.isIPv4 }

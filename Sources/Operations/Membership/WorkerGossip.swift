@@ -11,6 +11,9 @@ package final class WorkerGossip: Sendable {
     /// Short, because a worker starts only when it knows a scheduler.
     private static let firstLookInterval = Interval.milliseconds(20)
 
+    /// The first family has so many periods to answer too, so that all workers choose the same one.
+    private static let answersToChangeFamily = 2
+
     package let schedulers: SchedulerList
     private let server: GossipServer
     private let namedSocket: DatagramSocket?
@@ -31,13 +34,44 @@ package final class WorkerGossip: Sendable {
     package func service(around services: [any Service], offer: String) -> any Service {
         ClosureService { [self] in
             try await withThrowingTaskGroup(of: Void.self) { tasks in
-                tasks.addTask { [self] in
-                    try await server.run(on: try await openSocket(), as: .worker, offer: offer, watch: follow)
-                }
+                tasks.addTask { try await self.gossip(offer: offer) }
                 tasks.addTask { try await self.runWithScheduler(services) }
                 try await tasks.next()
                 tasks.cancelAll()
             }
+        }
+    }
+
+    /// A member has one address, but a name may have both families, and the cluster may use either.
+    private func gossip(offer: String) async throws {
+        let first = try await openSocket { _ in true }
+        let isIPv4 = first.endpoint.isIPv4
+        let changesFamily = try await withThrowingTaskGroup(of: Bool.self) { tasks in
+            tasks.addTask { [self] in
+                try await server.run(on: first, as: .worker, offer: offer, watch: follow)
+                return false
+            }
+            if namedSocket == nil { tasks.addTask { try await self.hearsOnlyFromOtherFamily(than: first) } }
+            defer { tasks.cancelAll() }
+            for try await changes in tasks where changes { return true }
+            return false
+        }
+        guard changesFamily else { return }
+        let second = try await openSocket { $0.isIPv4 != isIPv4 }
+        try await server.run(on: second, as: .worker, offer: offer, watch: follow)
+    }
+
+    /// Returns false as soon as a scheduler is known.
+    private func hearsOnlyFromOtherFamily(than socket: DatagramSocket) async throws -> Bool {
+        var knocker = Knocker(key: server.settings.key)
+        var answers = 0
+        while true {
+            try await pause(server.settings.policy.period)
+            guard schedulers.current == nil else { return false }
+            if knocker.wasAnswered() { answers += 1 }
+            if answers == Self.answersToChangeFamily { return true }
+            let seeds = try await server.resolveSeeds(warns: false) ?? []
+            try knocker.knock(at: seeds.filter { $0.isIPv4 != socket.endpoint.isIPv4 })
         }
     }
 
@@ -61,18 +95,16 @@ package final class WorkerGossip: Sendable {
     }
 
     /// Listens only on the interface that leads to the seeds. Their names may not exist yet.
-    private func openSocket() async throws -> DatagramSocket {
+    private func openSocket(towards isWanted: (Endpoint) -> Bool) async throws -> DatagramSocket {
         if let namedSocket { return namedSocket }
         var tries = 0
         while true {
             let warns = tries % 30 == 0
-            let seeds = try await server.resolveSeeds(warns: warns) ?? []
+            let seeds = try await server.resolveSeeds(warns: warns)?.filter(isWanted) ?? []
             // In a list of all machines, the name of this one often stands for a loopback address.
             let rank = { (seed: Endpoint) in (seed.isLoopback ? 2 : 0) + (seed.isIPv4 ? 0 : 1) }
             for seed in seeds.sorted(by: { rank($0) < rank($1) }) {
-                guard let own = Machine.address(towards: InternetHost.text(seed.host)),
-                    let host = InternetHost.resolve(own).first
-                else { continue }
+                guard let host = seed.ownHost else { continue }
                 let usual = Endpoint(host: host, port: Limits.gossipPort)
                 // Then the port is meant for a scheduler on this machine, which may start later.
                 let isOnlySeed = seeds.filter { $0.isIPv4 == usual.isIPv4 }
@@ -142,6 +174,11 @@ extension Profile {
 }
 
 extension Endpoint {
+    /// The address of the interface that leads to this endpoint; nil if there is no route.
+    var ownHost: UInt128? {
+        Machine.address(towards: InternetHost.text(host)).flatMap { InternetHost.resolve($0).first }
+    }
+
     /// Nil for a name, which is not looked up.
     init?(numeric text: String) {
         guard let named = try? NamedEndpoint(text), addressFamily(of: named.host) != nil,

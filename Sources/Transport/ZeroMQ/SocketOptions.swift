@@ -15,6 +15,8 @@ extension Socket {
         /// The interval of libzmq's own pings, and the time after which a silent connection is dropped, in
         /// milliseconds.
         case heartbeatInterval, heartbeatTimeout
+        /// How long one attempt to open a TCP connection may take, in milliseconds.
+        case connectTimeout
         case ipv6
 
         var code: Int32 {
@@ -28,6 +30,7 @@ extension Socket {
             case .reconnectIntervalMax: ZMQ_RECONNECT_IVL_MAX
             case .heartbeatInterval: ZMQ_HEARTBEAT_IVL
             case .heartbeatTimeout: ZMQ_HEARTBEAT_TIMEOUT
+            case .connectTimeout: ZMQ_CONNECT_TIMEOUT
             case .ipv6: ZMQ_IPV6
             }
         }

@@ -28,7 +28,9 @@ final class Connection {
         monitor = nil
     }
 
-    init(to address: Address, keys: PeerKeys?, context: Context) throws(TransportError) {
+    /// - Parameter hasAlternatives: whether the host has other addresses, which a silent one must not delay.
+    init(to address: Address, keys: PeerKeys?, context: Context, hasAlternatives: Bool) throws(TransportError)
+    {
         do {
             switch address {
             case .inproc(let name):
@@ -47,6 +49,10 @@ final class Connection {
             case .tcp:
                 let made = try SocketChannel(in: context)
                 try Self.configure(made.socket, for: address, keys)
+                if hasAlternatives {
+                    let milliseconds = Limits.namedConnectTimeout.nanoseconds / 1_000_000
+                    try made.socket.set(.connectTimeout, Int32(milliseconds))
+                }
                 let name = "\(randomUInt64())"
                 monitor = try SocketMonitor(of: made.socket, name: name, context: context)
                 channel = made

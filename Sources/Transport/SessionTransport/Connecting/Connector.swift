@@ -62,6 +62,8 @@ package final class Connector {
     private unowned let simulation: (any ConnectorSimulation)?
     private let touched = TouchedLinks()
     private var connection: Connection?
+    /// The addresses that have a name, once they have been tried.
+    private var names: [Address: HostName] = [:]
     private var sender = FrameSender()
     private var actions: [SessionAction] = []
     private var events = Deque<ConnectorEvent>()
@@ -249,7 +251,8 @@ package final class Connector {
         troubles.note(report, of: address, at: place)
         var isLost = connection.isOver || report == .lost
         // libzmq would try the same address again, with growing delays.
-        if case .unanswered = report, link.session.search.isQuick { isLost = true }
+        if case .unanswered = report, link.session.search.isQuick || names[address] != nil { isLost = true }
+        if report == .connected || report == .keyRefused { names[address]?.answered() }
         if connection.isOver { disconnect() }
         if isLost { absorb(.connectionLost, now) }
         return true
@@ -325,7 +328,11 @@ package final class Connector {
         // `init` has already made the first connection.
         guard connection == nil else { return }
         if let simulation { return connection = Connection(simulation.connect(to: place)) }
-        let made = try Connection(to: address, keys: configuration.keys, context: context)
+        let name = names[address] ?? HostName(of: address)
+        names[address] = name
+        let made = try Connection(
+            to: name?.next() ?? address, keys: configuration.keys, context: context,
+            hasAlternatives: name != nil)
         do {
             for descriptor in made.descriptors { try poller.watch(descriptor, token: 0) }
         } catch {

@@ -51,14 +51,23 @@ def reach(targets: list[tuple[str, int]], seconds: float) -> list[str]:
     def connect(place: int) -> None:
         host, port = targets[place]
         try:
-            socket.create_connection((host, port), seconds).close()
-            found[place] = OPEN
-        except ConnectionRefusedError:
-            found[place] = REFUSED
-        except (socket.gaierror, UnicodeError):
+            entries = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        except (OSError, UnicodeError):
             found[place] = UNKNOWN
-        except OSError as error:
-            found[place] = error.strerror or SILENT
+            return
+        for family, kind, _, _, address in entries:
+            try:
+                with socket.socket(family, kind) as connection:
+                    # A silent address must leave time for the others.
+                    connection.settimeout(seconds / len(entries))
+                    connection.connect(address)
+                found[place] = OPEN
+                return
+            except ConnectionRefusedError:
+                found[place] = REFUSED
+            except OSError as error:
+                if found[place] != REFUSED:
+                    found[place] = error.strerror or SILENT
 
     # Threads, because nothing else bounds the time for resolving a name.
     threads = [threading.Thread(target=connect, args=(place,), daemon=True) for place in range(len(targets))]

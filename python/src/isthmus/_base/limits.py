@@ -199,6 +199,8 @@ SEARCH_CALM_DELAY_SECONDS_MAX: Final = 1.0
 SEARCH_CALM_ROUND_SECONDS_MAX: Final = 2.0
 #: How often libzmq is asked meanwhile whether the connection has failed.
 SEARCH_LOOK_SECONDS: Final = 0.02
+#: After this time, the next address of a host name is tried. It allows for one lost SYN.
+NAMED_CONNECT_MILLISECONDS: Final = 2_000
 #: A scheduler whose epoch stays too old for this long is no deposed leader. It has begun with a new state.
 OLD_EPOCH_SECONDS: Final = 10.0
 #: A durable session looks for cancellations that it need not repeat when it has this many more of them.

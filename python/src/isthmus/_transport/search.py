@@ -159,7 +159,7 @@ class Search:
         self._hurry()
 
     def sleep_limit(self, session: Session) -> float:
-        """The longest sleep of an eager peer, in seconds. Nothing wakes it when a TCP connection fails."""
+        """The longest sleep of an eager or greeting peer, in seconds. A TCP failure does not wake it."""
         if not self.channel.signals_once or session.phase == "waiting":
             return 1.0
         return limits.MONITOR_SECONDS if session.phase == "established" else limits.SEARCH_LOOK_SECONDS

@@ -16,6 +16,7 @@ from .._protocol.session import Session
 from .._protocol.wire import Bytes
 from ..errors import ClusterError
 from .arriving import ArrivingBytes
+from .host_name import HostName, has_name
 from .keys import Keys
 from .pieces import Assembly, split
 
@@ -37,6 +38,7 @@ _WATCHED: Final = (
     | zmq.EVENT_CONNECTED
     | zmq.EVENT_DISCONNECTED
     | zmq.EVENT_CLOSED
+    | zmq.EVENT_CONNECT_RETRIED
 )
 
 
@@ -50,11 +52,12 @@ class ZeroMQChannel:
     #: The descriptor signals each change only once, so any use of the socket may clear the signal.
     signals_once = True
     has_unsent = False
-    is_patient = True
 
     def __init__(self, address: str, keys: Keys | None = None) -> None:
         self.address = address
         self._keys = keys
+        self._name = HostName(address) if has_name(address) else None
+        self.is_patient = self._name is None
         #: The reason why there is no connection, as reported by libzmq, or empty.
         self.trouble = ""
         self.is_key_refused = False
@@ -92,7 +95,11 @@ class ZeroMQChannel:
         socket.set(zmq.MAXMSGSIZE, limits.MESSAGE_PART_BYTES_MAX + limits.FRAME_BYTES_ACCEPTED_MAX)
         socket.set(zmq.RECONNECT_IVL, 20)
         socket.set(zmq.RECONNECT_IVL_MAX, 1_000)
-        socket.set(zmq.IPV6, 1)
+        target = self.address
+        if self._name is not None:
+            target = self._name.next()
+            socket.set(zmq.CONNECT_TIMEOUT, limits.NAMED_CONNECT_MILLISECONDS)
+        socket.set(zmq.IPV6, int("[" in target))
         if self._keys is not None:
             socket.set(zmq.CURVE_PUBLICKEY, self._keys.public)
             socket.set(zmq.CURVE_SECRETKEY, self._keys.secret)
@@ -102,7 +109,7 @@ class ZeroMQChannel:
         monitor = self._monitor = socket.get_monitor_socket(_WATCHED)
         # Otherwise libzmq's own thread would wait for a slow reader of these events.
         monitor.set(zmq.RCVHWM, 0)
-        socket.connect(self.address)
+        socket.connect(target)
         # Use the methods of the base class, which do not convert numbers to enums, since they run for every
         # task.
         below: Any = super(zmq.Socket, socket)
@@ -144,12 +151,15 @@ class ZeroMQChannel:
         while monitor is not None and monitor.poll(0):
             report = parse_monitor_message(monitor.recv_multipart(_NOBLOCK))
             event = report["event"]
+            if self._name is not None:
+                self._follow_name(self._name, event)
             if event == zmq.EVENT_CONNECTED:
                 self._arriving = ArrivingBytes(int(report["value"]))
             elif event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
                 self._was_ready, self.trouble, self.is_key_refused = True, "", False
             elif event == zmq.EVENT_DISCONNECTED:
-                self._is_lost, self._arriving = self._was_ready, None
+                self._is_lost |= self._was_ready
+                self._arriving = None
             elif event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
                 self.is_key_refused = True
                 self.trouble = f"the scheduler at {self.address} does not accept this client's key"
@@ -161,6 +171,13 @@ class ZeroMQChannel:
             elif event == zmq.EVENT_CLOSED:
                 self._is_lost |= not self.is_patient
                 self.trouble = self.trouble or f"nobody listens at {self.address}"
+
+    def _follow_name(self, name: HostName, event: int) -> None:
+        if event in (zmq.EVENT_HANDSHAKE_SUCCEEDED, zmq.EVENT_HANDSHAKE_FAILED_AUTH):
+            name.answered()
+        elif event == zmq.EVENT_CONNECT_RETRIED:
+            # libzmq would keep to this address, also if it is not the scheduler's, or the name has no IPv4.
+            self._is_lost = True
 
     def dispose(self) -> None:
         """Close the channel permanently."""

@@ -128,7 +128,9 @@ class WorkerLink:
         if self.channel.has_received():
             return 0.0
         seconds = max(0.0, (self._session.wake_up - time.monotonic_ns()) / 1e9)
-        return min(seconds, self._search.sleep_limit(self._session)) if self._search.is_eager else seconds
+        if self._search.is_eager or self._session.phase == "greeting":
+            return min(seconds, self._search.sleep_limit(self._session))
+        return seconds
 
     def is_delivered(self) -> bool:
         """Whether the scheduler has acknowledged everything."""

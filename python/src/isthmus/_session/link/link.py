@@ -224,7 +224,7 @@ class Link:
             longest = min(longest, self.suspension.seconds_left())
         if self.ledger.direct is not None:
             longest = min(longest, self._direct_due() - _monotonic())
-        if self.search.is_eager:
+        if self.search.is_eager or self.session.phase == "greeting":
             longest = min(longest, self.search.sleep_limit(self.session))
         return max(0.0, min((self.session.wake_up - _monotonic_ns()) / 1e9, longest))
 
