@@ -31,6 +31,7 @@ final class ConnectionCalls: ChannelInboundHandler {
     func opened(_ stream: any Channel) throws {
         open += 1
         stream.closeFuture.assumeIsolated().whenComplete { [self] _ in (open, lastEnd) = (open - 1, .now()) }
+        try stream.pipeline.syncOperations.addHandler(TokenExpiry(tokens: tokens), position: .first)
         if strangerGuard.isAdmitted { return }
         try stream.pipeline.syncOperations.addHandler(EarlyCall(of: self), position: .first)
     }

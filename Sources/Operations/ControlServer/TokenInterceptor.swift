@@ -33,6 +33,10 @@ final class TokenInterceptor: ServerInterceptor {
     /// If the file cannot be read, `intercept` reports that for the same call.
     func isValid(authorization values: [String]) -> Bool { (try? matches(values)) == true }
 
+    func reportEndedCall() {
+        loggerIfDue()?.warning("Ended a control call whose token was removed, or whose file cannot be used")
+    }
+
     private func matches(_ values: [String]) throws(BearerTokens.Problem) -> Bool {
         let prefix = "bearer "
         guard values.count == 1, values[0].lowercased().hasPrefix(prefix) else { return false }

@@ -90,6 +90,21 @@ def test_only_health_needs_no_token(cluster):
             call()
 
 
+def test_streams_end_with_their_token(cluster):
+    address, tokens, newer = listen(cluster), cluster.directory / "tokens", "n" * 64
+    tokens.write_text(f"{newer}\n{TOKEN}\n")
+    with Broker(address, AUTHORITY, newer) as staying, Broker(address, AUTHORITY, TOKEN) as leaving:
+        kept, ended = staying.subscribe("prices"), leaving.subscribe("prices")
+        staying.put("jobs", 1)
+        held = leaving.consume("jobs").get()
+        tokens.write_text(newer)
+        assert code_of(ended.next) is Code.CANCELLED
+        assert staying.consume("jobs").get().id == held.id
+        staying.publish("prices", 2)
+        assert kept.next() is not None
+    assert "token was removed" in cluster.log("scheduler")
+
+
 @pytest.mark.timing
 def test_a_standby_serves_once_it_leads(redis, cluster):
     start(cluster, "leader", redis, "scheduler leads")
