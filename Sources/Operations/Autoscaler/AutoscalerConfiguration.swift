@@ -68,6 +68,13 @@ package struct NodeNames: Sendable {
             "\(prefixes[node.pool])\(node.place)-\(String(repeating: "0", count: 8 - serial.count))\(serial)"
     }
 
+    /// Whether this is the name of a node of the cluster, in a pool that it does not have.
+    func isOrphan(_ name: String, of cluster: String) -> Bool {
+        guard name.hasPrefix("\(cluster)-"), node(name) == nil else { return false }
+        let prefix = name.split(separator: "-").dropLast(2).joined(separator: "-") + "-"
+        return NodeNames(prefixes: [prefix]).node(name) != nil
+    }
+
     func node(_ name: String) -> NodeID? {
         for (pool, prefix) in prefixes.enumerated() where name.hasPrefix(prefix) {
             let parts = name.dropFirst(prefix.count).split(separator: "-")

@@ -35,6 +35,8 @@ package actor AutoscalerService: Service {
     private var ledIn: Epoch?
     private var observer: Observer
     private var backlogs: [SessionID: Int] = [:]
+    /// The nodes of removed pools that have been reported.
+    private var orphans: Set<String> = []
     private var decisions: [ScalingReport.Entry] = []
 
     package init(_ configuration: AutoscalerConfiguration, control: SchedulerControl, logger: Logger) {
@@ -51,6 +53,7 @@ package actor AutoscalerService: Service {
     package nonisolated var metrics: [Metric] { report.metrics }
 
     package func run() async {
+        warnOfSharedGPUs()
         await withThrowingTaskGroup { tasks in
             tasks.addTask { try await gracefulShutdown() }
             tasks.addTask { try await self.followScheduler() }
@@ -65,6 +68,16 @@ package actor AutoscalerService: Service {
         }
         // In a task of its own, so that it also happens after a cancellation.
         if !configuration.settings.isDryRun { await Task { await releaseNodes() }.value }
+    }
+
+    private func warnOfSharedGPUs() {
+        for (pool, settings) in zip(configuration.pools, configuration.settings.pools) {
+            let gpus: UInt64 = pool.offer.resources["gpu"] ?? 0
+            guard pool.kind == .local, gpus > 0, settings.size.upperBound > 1 else { continue }
+            logger.warning(
+                "all nodes of a local pool offer the same GPUs, so tasks share them; allow only one node",
+                metadata: ["pool": "\(pool.name)"])
+        }
     }
 
     // MARK: The scheduler
@@ -187,7 +200,17 @@ package actor AutoscalerService: Service {
     }
 
     private func list(_ pool: Int) async throws -> [NodeID] {
-        try await configuration.pools[pool].provider.list().compactMap(names.node).filter { $0.pool == pool }
+        let listed = try await configuration.pools[pool].provider.list()
+        // Other clusters on this machine may have local nodes with the same prefix.
+        for name in listed where configuration.pools[pool].kind != .local {
+            guard names.isOrphan(name, of: configuration.cluster), orphans.insert(name).inserted else {
+                continue
+            }
+            logger.warning(
+                "a node belongs to no pool, so nothing stops it; stop it yourself if its pool was removed",
+                metadata: ["node": "\(name)"])
+        }
+        return listed.compactMap(names.node).filter { $0.pool == pool }
     }
 
     private func perform(_ call: Call) async {

@@ -196,7 +196,7 @@ package actor ClusterMonitor: Service {
         logger.log(
             level: message.severity == .critical && !isResolved ? .error : level, "alert: \(message.text)",
             metadata: ["rule": "\(message.rule)", "status": "\(message.status.rawValue)"])
-        for receiver in receivers { receiver.post(message) }
+        for receiver in receivers { receiver.post(message, logger) }
         let event = AlertEvent(
             rule: message.rule, severity: message.severity.rawValue, isResolved: isResolved,
             text: message.text)

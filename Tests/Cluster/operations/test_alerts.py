@@ -113,6 +113,18 @@ def test_a_name_is_no_markup_in_a_chat(cluster):
     assert name in cluster.verb("alerts").stdout
 
 
+def test_a_scheduler_that_stops_counts_its_undelivered_alerts(cluster):
+    scheduler = start(cluster, '[[receiver]]\ncommand = ["false"]', at_once=["failures_rise"])
+    cluster.worker()
+    client = cluster.client()
+    assert all(client.submit(int, "x").exception(60) for _ in range(5))
+    eventually(lambda: "is tried again" in cluster.log("scheduler"), "a delivery has failed")
+    cluster.expected_dead.add("scheduler")
+    scheduler.terminate()
+    scheduler.wait(60)
+    assert "because the scheduler stops" in cluster.log("scheduler")
+
+
 def test_a_name_reaches_a_command_as_text(cluster, tmp_path):
     saved, name = tmp_path / "saved", f"<script>\"'\r\n\0$(touch {cluster.directory}/made)`x`"
     script = 'cat > "$0.new"; printf %s "$ISTHMUS_ALERT_TEXT" >> "$0.new"; mv "$0.new" "$0"'

@@ -101,6 +101,7 @@ def test_a_task_waits_for_its_pool_within_the_budget(scaled, cluster):
     eventually(lambda: why in cluster.verb("explain", str(futures[1].task_id)).stdout, "explain says why")
     assert why in cluster.verb("scaling").stdout
     assert len(scaled.states()) == 1
+    assert "offer the same GPUs" in cluster.log("scheduler")
     gate.open()
     assert [future.result(60) for future in futures] == [b""] * 2
 
@@ -165,6 +166,14 @@ def test_a_broken_host_is_passed_over_and_a_remote_shell_gets_quoted_words(scale
     scaled.start(pool | {"stop": [*remote, "stop", "{name}"]})
     assert cluster.client().options(affinity=labels).submit(abs, -1).result(60) == 1
     assert len(scaled.decisions("failure")) == 1
+    assert cluster.log("scheduler").count("its last answer is used") == 1
+
+
+def test_the_nodes_of_a_removed_pool_are_named(scaled, cluster):
+    listed = ["echo", "{cluster}-old-pool-3-0000002a", "other-cpu-3-0000002b", "{cluster}-notes"]
+    scaled.start({"provider": "command", "list": listed, "start": ["true", "{arguments}"], "stop": ["true"]})
+    eventually(lambda: "old-pool-3-0000002a" in cluster.log("scheduler"), "the node is named")
+    assert cluster.log("scheduler").count("belongs to no pool") == 1
 
 
 def test_the_next_leader_of_a_journal_adopts_local_workers_or_ends_them(scaled, cluster):

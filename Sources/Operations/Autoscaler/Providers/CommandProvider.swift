@@ -1,3 +1,5 @@
+internal import Logging
+
 /// Runs the operator's own commands.
 package actor CommandProvider: NodeProvider {
     private let commands: (start: CommandTemplate, stop: CommandTemplate, list: CommandTemplate)
@@ -6,6 +8,8 @@ package actor CommandProvider: NodeProvider {
     /// What each host has listed last. It stands while the host does not answer.
     private var listed: [String: [String]] = [:]
     private var failures: [any Error] = []
+    /// The hosts whose last listing has failed.
+    private var silent: Set<String> = []
 
     /// - Parameter hosts: one for each place, or none.
     package init(
@@ -34,8 +38,14 @@ package actor CommandProvider: NodeProvider {
                 commands.list.filled(values.merging(["host": host]) { $1 }))
             // A name may be part of a word, as in pod/NAME or NAME.service.
             listed[host] = words.flatMap { $0.split { !NodeNames.isAllowed($0) } }.map(String.init)
+            silent.remove(host)
         } catch {
             failures.append(error)
+            if !host.isEmpty, !Task.isCancelled, silent.insert(host).inserted {
+                Logger(label: "autoscaler").warning(
+                    "a host cannot be listed, so its last answer is used",
+                    metadata: ["host": "\(host)", "why": "\(error)"])
+            }
         }
     }
 

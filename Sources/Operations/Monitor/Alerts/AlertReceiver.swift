@@ -4,6 +4,7 @@ internal import Logging
 package import MonitorState
 internal import Posix
 package import SettingsFile
+internal import Synchronization
 internal import TaskModel
 
 extension Limits {
@@ -39,6 +40,12 @@ struct AlertReceiver: Sendable {
         case command([String])
     }
 
+    /// The messages in the backlog, and the one that is being delivered.
+    private final class Unfinished: Sendable {
+        let count = Atomic(0)
+    }
+
+    private let unfinished = Unfinished()
     private let target: Target
     private let leastSeverity: Severity
     private let timeout: Interval
@@ -67,13 +74,27 @@ struct AlertReceiver: Sendable {
         target = .command(command)
     }
 
-    func post(_ message: AlertMessage) {
+    func post(_ message: AlertMessage, _ logger: Logger) {
         guard message.severity >= leastSeverity else { return }
-        if case .dropped = backlog.continuation.yield(message) { failures.increment() }
+        unfinished.count.add(1, ordering: .relaxed)
+        guard case .dropped(let oldest) = backlog.continuation.yield(message) else { return }
+        unfinished.count.subtract(1, ordering: .relaxed)
+        failures.increment()
+        logger.warning(
+            "an alert is given up, because its receiver is too far behind",
+            metadata: ["rule": "\(oldest.rule)"])
     }
 
     /// Delivers in order, until it is cancelled.
     func run(_ logger: Logger) async throws {
+        defer {
+            let count = unfinished.count.load(ordering: .relaxed)
+            if count > 0 {
+                logger.warning(
+                    "alerts were not delivered, because the scheduler stops; they are in this log",
+                    metadata: ["count": "\(count)"])
+            }
+        }
         for await message in backlog.stream {
             var pauses = Limits.alertRetryPauses[...]
             while let problem = await deliver(message) {
@@ -87,6 +108,7 @@ struct AlertReceiver: Sendable {
                 }
                 try await Task.sleep(for: pause)
             }
+            unfinished.count.subtract(1, ordering: .relaxed)
         }
     }
 

@@ -11,11 +11,16 @@ const LISTS = {
     waiting: "Waiting",
     recent: "Recent",
 };
+const MORE = "There are more. Search to narrow the list.";
 const which = (params) => params.which ?? "slowest";
 
 function render({ list: { tasks, more } }, params) {
+    const isPartial = ["waiting", "recent"].includes(which(params)) && (params.search || params.function);
     const nothing = params.search || params.function
-        ? empty("No task matches", "The search covers ids, names, workers and error messages.")
+        ? empty(
+            more ? "None of the first 1,000 tasks matches" : "No task matches",
+            "The search covers ids, names, workers and error messages.",
+        )
         : empty(
             which(params) === "slowest" ? "No task has run yet" : `No ${which(params)} tasks`,
             which(params) === "waiting"
@@ -34,7 +39,7 @@ function render({ list: { tasks, more } }, params) {
     ];
     return [
         card(null, table(tasks, columns, nothing)),
-        more && h("small", "There are more. Search to narrow the list."),
+        more && h("small", isPartial ? "There are more, but only the first 1,000 tasks are searched." : MORE),
     ];
 }
 
