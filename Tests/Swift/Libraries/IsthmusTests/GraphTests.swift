@@ -114,6 +114,49 @@ import Testing
         #expect(tags.weightedDegrees(.out)[id: "#a"] == 0.5)
     }
 
+    private static func firstEdge(_ graph: Graph<String>) -> String {
+        graph.edges().prefix(1).map { "\($0.source) \($0.target) \($0.weight)" }.joined()
+    }
+
+    @Test func `A header decides the columns as in Python`() throws {
+        var root = URL(filePath: #filePath)
+        for _ in 0..<5 { root.deleteLastPathComponent() }
+        let file = root.appending(path: "python/tests/graph/edge_list_headers.txt")
+        let cases = try String(contentsOf: file, encoding: .utf8).split(separator: "\n")
+        for line in cases where !line.hasPrefix("#") {
+            let parts = line.components(separatedBy: " => ")
+            let text = parts[0].replacingOccurrences(of: "/", with: "\n")
+            if parts[1].hasPrefix("no column") {
+                let refusal = Self.refusal { try Self.read(text, as: String.self, header: true) }
+                #expect(refusal.contains("line 1: the header has \(parts[1])."), "\(line)")
+            } else {
+                let edge = try Self.firstEdge(Self.read(text, as: String.self, header: true))
+                #expect(edge.hasPrefix(parts[1]), "\(line)")
+            }
+        }
+    }
+
+    @Test func `Names of columns are not taken as an edge, nor times as weights`() throws {
+        for text in ["target,source\nbob,ann", "parent,child\nann,bob"] {
+            #expect(Self.refusal { try Self.read(text, as: String.self) }.contains("`header: true`"))
+        }
+        #expect(try Self.read("start,end\nend,stop", as: String.self).edgeCount == 2)
+        #expect(try Self.firstEdge(Self.read("# target source\n2 1", as: String.self)).hasPrefix("1 2"))
+        #expect(try Self.read("A title\n1,2,3", as: Int.self, header: true).edges().map(\.weight) == [3])
+        let dated = "source,target,since\n1,2,2020"
+        #expect(
+            Self.refusal { try Self.read(dated, as: Int.self, header: true) }.contains(#""since" does not"#))
+    }
+
+    @Test(arguments: ["since,idol,km,fan\n,bob,0.5,ann", "# since idol km fan\n2020 bob 0.5 ann"])
+    func `Columns are chosen by their names`(text: String) throws {
+        let file = Marker()
+        defer { withExtendedLifetime(file) {} }
+        try Data(text.utf8).write(to: URL(fileURLWithPath: file.path))
+        let graph = try Graph<String>(edgeList: file.path, source: "fan", target: "idol", weight: "km")
+        #expect(Self.firstEdge(graph) == "ann bob 0.5")
+    }
+
     @Test func `A cancelled task stops its kernel`() async throws {
         let graph = try Self.bridged()
         let endless = Task { try graph.pageRank(tolerance: 0, iterations: .max) }
