@@ -20,6 +20,14 @@ extension Limits {
 }
 
 final class Caches: HostedService {
+    /// A call of `drop` is answered only when no node serves the old entries or their near copies any more.
+    private struct Dropping {
+        let call: Call
+        let cache: CacheID
+        let leasesEnd: Instant
+        var holders: Set<NodeID>
+    }
+
     let name = ServiceNote.service
     private var master = CacheMaster()
     private let newID: () -> UInt64
@@ -32,6 +40,7 @@ final class Caches: HostedService {
     private var startsUntil = Instant.origin
     private var awaitedWorkers = false
     private var opening: [Opening] = []
+    private var dropping: [Dropping] = []
     private(set) var wakeUp = Microseconds.max
 
     init(newID: @escaping () -> UInt64) { self.newID = newID }
@@ -45,8 +54,13 @@ final class Caches: HostedService {
         case "open": opening.append(try Opening(call))
         case "drop":
             _ = try call.arguments()
-            let exists = map(named: call.name) != nil
-            host.finish(call, .bool(exists), recording: exists ? Change("drop", call.name) : nil)
+            guard let cache = map(named: call.name)?.id else {
+                return host.finish(call, .bool(false), recording: nil)
+            }
+            host.record(Change("drop", call.name), of: self)
+            let leasesEnd = host.instant + Limits.cacheLease
+            dropping.append(
+                Dropping(call: call, cache: cache, leasesEnd: leasesEnd, holders: Set(master.leaseHolders)))
         case "list_demand": host.answer(call, demand.describe(master, now: host.instant))
         case "relay":
             if sessions.isEmpty { demand.refusedAt = host.instant }
@@ -70,6 +84,9 @@ final class Caches: HostedService {
         case .renewal(let renewal):
             (woken[worker], sessions[renewal.node.id]) = (renewal.node.id, worker)
             master.absorb(.renewed(renewal), now: host.instant)
+            for index in dropping.indices where !renewal.caches.map(\.id).contains(dropping[index].cache) {
+                dropping[index].holders.remove(renewal.node.id)
+            }
         case .piece(let piece, let node): send(.piece(piece, node: node), to: node, host)
         case .step(let answer, let call): relay.answer(call, with: answer, host)
         case .wake, .grant, nil: return
@@ -81,7 +98,10 @@ final class Caches: HostedService {
     }
 
     func decide(_ host: ServiceHost) {
-        guard !master.maps.isEmpty || !opening.isEmpty || !woken.isEmpty else { return wakeUp = .max }
+        let dropsDue = finishDrops(host)
+        guard !master.maps.isEmpty || !opening.isEmpty || !woken.isEmpty || !dropping.isEmpty else {
+            return wakeUp = .max
+        }
         if workerChanges != host.workerChanges { followWorkers(host) }
         // Once more at the end of the wait, because the node of the last worker has yet to renew.
         if host.awaitsWorkers || awaitedWorkers { master.absorb(.workersAwaited, now: host.instant) }
@@ -96,8 +116,22 @@ final class Caches: HostedService {
             guard let map = map(named: opening.call.name) else { continue }
             host.answer(opening.call, opening.reply(map, nodes: master.connected))
         }
-        let due = min(master.wakeUp, isStarting ? startsUntil : .distantFuture)
+        let due = min(master.wakeUp, dropsDue, isStarting ? startsUntil : .distantFuture)
         wakeUp = due == .distantFuture ? .max : host.now + (due - host.instant).nanoseconds / 1_000 + 1
+    }
+
+    /// - Returns: when the next of the remaining calls is answered at the latest.
+    private func finishDrops(_ host: ServiceHost) -> Instant {
+        var waiting: [Dropping] = []
+        for drop in dropping where drop.call.isOpen {
+            if drop.holders.isEmpty || host.instant >= drop.leasesEnd {
+                host.finish(drop.call, .bool(true), recording: nil)
+            } else {
+                waiting.append(drop)
+            }
+        }
+        dropping = waiting
+        return waiting.first?.leasesEnd ?? .distantFuture
     }
 
     private func followWorkers(_ host: ServiceHost) {

@@ -43,6 +43,8 @@ def test_simulated_histories_keep_the_promise(level):
         history = simulated(level, seed % 4, seed)
         assert len(history) > 200
         assert CHECKS[level](history) is None, f"seed {seed}"
+        assert histories.check_fills(history) is None, f"seed {seed}"
+        assert level == "eventual" or any(op.missed and op.result for op in history), f"seed {seed}"
 
 
 @pytest.mark.parametrize("level", LEVELS[1:])
@@ -55,6 +57,10 @@ def test_the_strong_level_needs_each_safeguard(safeguard):
     assert any(
         histories.check_strong(simulated("strong", 2 + seed % 2, seed, safeguard)) for seed in range(40)
     )
+
+
+def test_without_its_lease_a_computed_value_undoes_a_write():
+    assert any(histories.check_fills(simulated("strong", 2, seed, "fill-lease")) for seed in range(10))
 
 
 @pytest.fixture

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import shutil
 import signal
 import socket
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import numpy as np
@@ -42,6 +44,45 @@ def test_entries_survive_each_change_of_the_workers(cluster, way):
     assert [cluster.processes[name].wait(60) for name in "bc"] == [0, 0]
     assert all(map(is_whole, caches))
     assert [listed(cluster, level)["lost_shards"] for level in LEVELS] == [0] * 4
+
+
+@pytest.mark.parametrize("end", ["drains", "dies"])
+def test_a_computation_that_outlasts_its_primary_undoes_no_write(cluster, end):
+    network = Network.start(cluster)
+    network.workers("a")
+    cache = cluster.client().cache("c", consistency="sequential", replicas=2)
+
+    def change_the_primary():
+        cache.delete("deleted before")
+        network.workers("b")
+        cluster.expected_dead.add("a")
+        cluster.processes["a"].send_signal(signal.SIGTERM if end == "drains" else signal.SIGKILL)
+        cluster.processes["a"].wait(60)
+        cache.delete("deleted after")
+        return 10
+
+    compute = change_the_primary
+    for key in ("deleted before", "deleted after", "kept"):
+        compute = functools.partial(cache.get_or_compute, key, compute)
+    assert compute() == 10
+    # A primary that dies cannot pass its leases on.
+    assert set(cache.keys()) <= {"kept"}
+    assert end == "dies" or cache["kept"] == 10
+
+
+def test_destroy_waits_until_no_worker_serves_the_old_entries(cluster):
+    Network.start(cluster).workers("a")
+    cache = cluster.client().cache("c")
+    cache["key"] = 10
+    with neighbours(cluster, cluster.client(), "a") as (other,):
+        assert other(cache.get, "key") == 10
+        cluster.processes["a"].send_signal(signal.SIGSTOP)
+        cache.destroy()
+        resume = threading.Timer(0.2, cluster.processes["a"].send_signal, [signal.SIGCONT])
+        resume.start()
+        # The other process has a near copy, which it can read while its worker is stopped.
+        assert other(cache.get, "key") is None
+        resume.join()
 
 
 def test_workers_on_different_machines_replicate_without_the_scheduler(cluster):

@@ -93,6 +93,13 @@ registry.register("echo") { (value: DynamicValue) in value }
 registry.register("draw", parameters: ["weights", "count"]) { (_: [String: Int], count: Int?) in
     Array(repeating: Int.random(in: 0...Int.max), count: count ?? 1)
 }
+// Says that it has begun, and then waits until the test lets it end.
+registry.register("drawSlowly") { (name: String) async throws -> Int in
+    guard let client = try await TaskContext.current?.client else { throw Oops(description: "not in a task") }
+    try await client.event("\(name) began").set()
+    try await client.event("\(name) may end").wait()
+    return Int.random(in: 0...Int.max)
+}
 registerServiceFunctions(in: &registry)
 registerStreams(&registry)
 registerActors(in: &registry)

@@ -1,5 +1,5 @@
-// A client as both real ones are: one operation at a time, near copies, and compare-and-set from a fresh read
-// and a swap. It writes what it sees into the history.
+// A client as both real ones are: one operation at a time, near copies, and compare-and-set and the storing
+// of a computed value from a fresh read and a swap. It writes what it sees into the history.
 
 import CacheCore
 import TaskModel
@@ -13,7 +13,7 @@ final class Client {
 
     private struct Operation {
         let name: String
-        let key: String
+        var keys: [String]
         let start: Double
         var fields = ""
     }
@@ -49,6 +49,9 @@ final class Client {
         case ..<0.55 where isOrdered: get("n")
         case ..<0.65 where isOrdered: increment("n")
         case ..<0.75 where isOrdered: compareAndSet(key, known[key], value)
+        case ..<0.85 where isOrdered: getOrCompute(key, value)
+        case ..<0.855 where isOrdered: clear()
+        case ..<0.92 where isOrdered: delete(key)
         case ..<0.96: put(key, value)
         default: delete(key)
         }
@@ -105,6 +108,39 @@ final class Client {
         }
     }
 
+    /// Without the lock of the real clients, so that computations of one key also overlap.
+    private func getOrCompute(_ key: String, _ value: Int64) {
+        begin("get", key, "")
+        let leasing = { (request: inout CacheRequest) in
+            request.isFresh = true
+            request.number = CacheRequest.withLeases
+        }
+        ask(.get, Self.item(key, nil), leasing) { [self] read in
+            if let found = read.items.first?.value?.integer { return end(result: "\(found)") }
+            let missed = world.now
+            let version = world.without == .fillLease ? 0 : read.number
+            end(result: "null") { self.fill(key, value, version: version, missed: missed) }
+        }
+    }
+
+    private func fill(_ key: String, _ value: Int64, version: Int64, missed: Double) {
+        begin("cas", key, #", "expected": null, "value": \#(value), "missed": \#(missed)"#)
+        ask(.swap, Self.item(key, value), { $0.number = version }) { [self] swapped in
+            if swapped.number == 1 { return end(result: "true") }
+            // A lease may always be lost, so a refusal says nothing about the key.
+            operation?.keys = []
+            end(result: nil)
+        }
+    }
+
+    /// The history has it as a `delete` of each key.
+    private func clear() {
+        begin("delete", "", "")
+        operation?.keys = ["k0", "k1", "k2", "k3", "n"]
+        copies = [:]
+        ask(.clear, Self.item("", nil)) { [self] _ in end(result: nil) }
+    }
+
     private static func item(_ key: String, _ value: Int64?) -> Item {
         Item(CacheKey(Array(key.utf8)), value.map { CacheValue(integer: $0) })
     }
@@ -114,19 +150,23 @@ final class Client {
     // MARK: The history
 
     private func begin(_ name: String, _ key: String, _ fields: String) {
-        operation = Operation(name: name, key: key, start: world.now, fields: fields)
+        operation = Operation(name: name, keys: [key], start: world.now, fields: fields)
         if name != "get" { copies[key] = nil }
     }
 
-    private func end(result: String?, isKnown: Bool = true) {
+    /// - Parameter next: what the client does after a pause, instead of a random operation.
+    private func end(result: String?, isKnown: Bool = true, next: (() -> Void)? = nil) {
         guard let ended = operation else { return }
         (operation, open) = (nil, nil)
         let outcome =
             #""end": \#(isKnown ? "\(world.now)" : "null")"# + (result.map { #", "result": \#($0)"# } ?? "")
-        world.history.append(
-            #"{"client": \#(number), "op": "\#(ended.name)", "key": "\#(ended.key)", "#
-                + #""start": \#(ended.start), \#(outcome)\#(ended.fields)}"#)
-        world.after(world.dice.number(0.001...0.12), work)
+        for key in ended.keys {
+            world.history.append(
+                #"{"client": \#(number), "op": "\#(ended.name)", "key": "\#(key)", "#
+                    + #""start": \#(ended.start), \#(outcome)\#(ended.fields)}"#)
+        }
+        guard let next else { return world.after(world.dice.number(0.001...0.12), work) }
+        world.after(world.dice.number(0.001...0.6), next)
     }
 
     // MARK: Requests

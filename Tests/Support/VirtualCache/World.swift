@@ -20,6 +20,8 @@ enum Safeguard: String {
     case readLease = "read-lease"
     /// Replicas cannot tell one primary from the next.
     case epoch
+    /// A computed value is stored whenever its key is missing.
+    case fillLease = "fill-lease"
 }
 
 final class Machine {

@@ -1,6 +1,6 @@
 // Prints the history of a simulated cache under faults, for the checkers in Tests/kit/histories:
 //
-//     VirtualCache LEVEL REPLICAS SEED [lease | read-lease | epoch]
+//     VirtualCache LEVEL REPLICAS SEED [lease | read-lease | epoch | fill-lease]
 //
 // It fails if the cache does not come to rest after the faults.
 
@@ -61,7 +61,7 @@ func fail(_ text: String) -> Never {
 let words = CommandLine.arguments
 guard words.count >= 4, let level = Consistency(rawValue: words[1]), let replicas = Int(words[2]),
     let seed = UInt64(words[3]), words.count == 4 || Safeguard(rawValue: words[4]) != nil
-else { fail("usage: VirtualCache LEVEL REPLICAS SEED [lease | read-lease | epoch]; 0 replicas are all") }
+else { fail("usage: VirtualCache LEVEL REPLICAS SEED [SAFEGUARD]; 0 replicas are all") }
 
 let settings = CacheSettings(level, replicas: replicas, bytesMax: 1 << 30, staleness: .seconds(1))
 let world = World(seed: seed, settings, without: words.count > 4 ? Safeguard(rawValue: words[4]) : nil)

@@ -5,6 +5,7 @@ Each returns None if the history keeps the promise, and otherwise a text that na
 """
 
 from .eventual import check_eventual
+from .fills import check_fills
 from .history import Operation, parse, read
 from .linearizable import check_strong, check_weak
 from .models import REGISTER, TEXT, Model
@@ -18,6 +19,7 @@ __all__ = [
     "Operation",
     "SearchTooLarge",
     "check_eventual",
+    "check_fills",
     "check_sequential",
     "check_strong",
     "check_weak",

@@ -6,6 +6,7 @@
 one true clock. With `"end": null` the outcome is unknown: a write takes effect at most once, at any time
 after its start and its client's earlier confirmed operations, and a get is ignored. During a `lose`, which
 has only times, each key may become absent once. A get with `"final": true` was made after all was quiet.
+A cas with `"missed": TIME` stores a value that was computed after a miss which ended at that time.
 """
 
 from __future__ import annotations
@@ -43,6 +44,7 @@ class Operation(NamedTuple):
     amount: int = 0
     result: Any = None
     final: bool = False
+    missed: float | None = None
 
     @property
     def only_reads(self) -> bool:
@@ -104,6 +106,8 @@ def _operation(record: Any) -> Operation:
         types |= {"client": (int, str), "key": (int, str)}
     known = {"value": (int, str), "expected": (int, type(None)), "amount": (int,)}
     types |= {name: known[name] for name in ARGUMENTS[kind]}
+    if "missed" in record:
+        types["missed"] = (int, float)
     if record.get("end") is not None:
         if kind in RESULTS:
             types["result"] = RESULTS[kind]

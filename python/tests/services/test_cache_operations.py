@@ -214,6 +214,44 @@ def test_one_task_computes_and_the_others_wait_without_their_slots(cluster):
     cache.destroy()
 
 
+@pytest.mark.parametrize("level", ORDERED)
+def test_a_computed_value_does_not_undo_a_write_that_was_confirmed_meanwhile(make, level):
+    cache = make(consistency=level)
+    writes = [
+        (12, lambda: cache.put("k", 12)),
+        (1, lambda: cache.increment("k")),
+        (12, lambda: cache.compare_and_set("k", None, 12)),
+        (None, lambda: cache.delete("k")),
+        (None, lambda: (cache.put("k", 12), cache.delete_many(["k"]))),
+        (None, cache.clear),
+        (None, cache.destroy),
+        (10, lambda: cache.compare_and_set("k", 11, 12)),
+        (10, lambda: (cache.put("another", 12), cache.delete("another"))),
+    ]
+    for left, write in writes:
+
+        def compute(write=write):
+            write()
+            return 10
+
+        assert (cache.get_or_compute("k", compute), cache.get("k")) == (10, left)
+        cache.delete("k")
+        assert (asyncio.run(cache.get_or_compute_async("k", compute)), cache.get("k")) == (10, left)
+        cache.delete("k")
+
+
+def test_a_caller_that_waits_for_an_outdated_computation_computes_again(make):
+    cache, later = make(), []
+    with ThreadPoolExecutor(1) as threads:
+
+        def compute():
+            cache.delete("k")
+            later.append(threads.submit(cache.get_or_compute, "k", lambda: 12))
+            return 10
+
+        assert (cache.get_or_compute("k", compute), later[0].result(60), cache["k"]) == (10, 12, 12)
+
+
 def test_a_computation_that_asks_for_its_own_key_fails(make):
     cache = make()
     with pytest.raises(isthmus.ServiceError, match="asks for its own value"):

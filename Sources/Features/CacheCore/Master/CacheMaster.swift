@@ -53,6 +53,9 @@ package struct CacheMaster: Sendable {
         }
     }
 
+    /// The nodes whose leases have not ended, also those that are away.
+    package var leaseHolders: [NodeID] { nodes.map(\.id) }
+
     package var wakeUp: Instant {
         needsReview ? .origin : nodes.reduce(.distantFuture) { $1.isConnected ? $0 : min($0, $1.leaseEnd) }
     }

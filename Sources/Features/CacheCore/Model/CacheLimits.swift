@@ -30,6 +30,10 @@ extension Limits {
     /// Keys share these counters. A write drops the near copies of one in so many other keys.
     package static let cacheCounters = 16_384
 
+    /// So many computations of missing keys can be under way in one cache without losing their leases. The
+    /// leases of failed ones take at most twice as many rows.
+    package static let cacheFillLeases = 65_536
+
     /// The longest timeout of an operation. Receipts are kept for twice as long.
     package static let cacheTimeoutMax = Interval.seconds(300)
     /// After this silence, a message to another node is sent again.

@@ -23,6 +23,10 @@ package struct CacheRequest: Sendable {
         var concernsAllShards: Bool { self == .list || self == .count || self == .clear }
     }
 
+    /// As the `number` of a `get`: if the key is missing, its version is a fill lease instead of 0. As that
+    /// of a `list`: missing keys that have such a lease are listed too. Earlier releases ignore it.
+    package static let withLeases: Int64 = 1
+
     package var cache: CacheID
     package var client: UInt64
     /// Ascending for each client. A request that is repeated keeps its number.

@@ -41,6 +41,7 @@ extension Replica {
         guard backup.copy.count == step.total else { return }
         (table, backup) = (backup.copy, BackupState())
         (log.position, log.lastRemoval, log.receipts) = (step.position, step.position, [:])
+        log.passedLeases = FillLeases()
         for receipt in step.receipts { log.receipts[receipt.client] = (receipt, world.now) }
     }
 

@@ -12,6 +12,8 @@ struct LogState {
     /// No key has been removed after this position.
     var lastRemoval: UInt64 = 0
     var receipts: [UInt64: (receipt: WriteReceipt, at: Instant)] = [:]
+    /// The leases that the last write has passed on. Any later write may have revoked some.
+    var passedLeases = FillLeases()
 
     mutating func dropOldReceipts(now: Instant) {
         let age = Limits.cacheTimeoutMax * 2
@@ -42,6 +44,7 @@ struct PrimaryState {
     var heldReplies: [(position: UInt64, asker: Asker, reply: CacheReply)] = []
     var readers: [CacheKey: [Reader]] = [:]
     var revocations: [Revocation] = []
+    var leases = FillLeases()
 
     mutating func dropEndedLeases(now: Instant) {
         if readers.isEmpty { return }
@@ -55,13 +58,14 @@ extension Replica {
 
     mutating func lead(isNewTerm: Bool, _ world: inout Surroundings) {
         if isNewTerm {
+            primary.leases = log.passedLeases
             primary.termStart = placement.term << Self.termShift
             append(LoggedWrite(after: log.position, position: primary.termStart), &world)
         }
         followPlacement(&world)
         guard placement.successor != 0 else { return }
+        write(primary.leases.passedOn, &world)
         // The successor will not know who has near copies.
-        write([], &world)
         revoke(nil, &world)
         world.invalidate(nil, in: cache)
     }
@@ -77,6 +81,7 @@ extension Replica {
         prepare(for: request, &world)
         if request.verb.writes { return change(request, asker, &world) }
         var (reply, since) = read(request, now: world.now)
+        addLeases(for: request, to: &reply)
         since = max(since, primary.termStart)
         reply.seen = max(since, log.committed)
         if settings.consistency == .strong {
@@ -130,6 +135,7 @@ extension Replica {
             receipt = last
         } else {
             let items = effect(of: request, &receipt, now: world.now)
+            revokeLeases(for: request, written: items)
             write(items, clears: request.verb == .clear, receipt: receipt, &world)
         }
         let reply = CacheReply(receipt.status, number: receipt.number, seen: log.position)
@@ -150,9 +156,7 @@ extension Replica {
             receipt.number = Int64(items.count)
             return items
         case .swap:
-            guard table[items[0].key]?.stamp.time ?? 0 == UInt64(bitPattern: request.number) else {
-                return []
-            }
+            guard hasVersion(request.number, items[0].key) else { return [] }
             receipt.number = 1
             return items
         case .increment:
@@ -174,7 +178,7 @@ extension Replica {
     ) {
         var write = LoggedWrite(after: log.position, position: log.position + 1)
         (write.items, write.clears, write.receipt) = (items, clears, receipt)
-        for index in items.indices { write.items[index].stamp = Stamp(time: write.position) }
+        for index in items.indices { write.items[index].stamp.time = write.position }
         append(write, &world)
         if !primary.readers.isEmpty { revoke(clears ? nil : items.map(\.key), &world) }
     }
@@ -187,6 +191,7 @@ extension Replica {
     /// The same on every replica. The expiry of the items is by this node's clock.
     mutating func apply(_ write: LoggedWrite, _ world: inout Surroundings) {
         log.position = write.position
+        log.passedLeases = FillLeases(passedOnIn: write)
         if write.clears {
             (table, log.lastRemoval) = (EntryTable(), write.position)
             world.invalidate(nil, in: cache)

@@ -1,6 +1,5 @@
 import FoundationEssentials
 import Posix
-import Synchronization
 import Wire
 
 /// One task of a cached Swift function, in its executor. Only that knows which build runs, and has the values
@@ -16,7 +15,7 @@ final class CachedCall: Sendable {
     private let function: TaskRegistry.Function
     private let caching: ResultCaching
     private let initializer: NeutralValue
-    private let note = Mutex("")
+    private let note = ClientMutex("")
 
     /// - Parameter initializer: the call that has prepared this process for the session.
     init(_ function: TaskRegistry.Function, _ caching: ResultCaching, initializer: NeutralValue) {
@@ -34,7 +33,7 @@ final class CachedCall: Sendable {
         let group = blake2b128(Array("swift:\(name)".utf8)).prefix(8).hexadecimal
         let store: any ResultStore =
             try caching.directory.map { try DirectoryResults($0, group: group) }
-            ?? ClusterResults(group: group)
+            ?? ClusterResults(group: group, refreshes: caching.refresh)
         if arguments.keywords.first?.name == ResultCaching.clearing {
             return NeutralValue(try await store.clear())
         }
@@ -69,15 +68,31 @@ final class CachedCall: Sendable {
         if turn == nil { turn = try? await lock?.acquire() }
         defer { turn?.release() }
         if let value = await stored(key, in: store) { return (value, true) }
+        let lease = await self.lease(key, in: store)
+        defer { lease?.release() }
         let value = try await function.body.call(arguments)
         // A function may answer a cancellation with a part of its result.
         try Task.checkCancellation()
         do {
-            try await store.put(key, StoredResult(value).encoded(key: key))
+            if try await lease?.fill(StoredResult(value).encoded(key: key)) == false {
+                note.withLock {
+                    $0 = "the result was not stored: it was cleared or replaced while the call ran"
+                }
+            }
         } catch {
             note.withLock { $0 = "the result was not stored: \(error)" }
         }
         return (value, false)
+    }
+
+    /// Nil if the store fails. The call then runs all the same.
+    private func lease(_ key: String, in store: any ResultStore) async -> (any ResultLease)? {
+        do {
+            return try await store.lease(key)
+        } catch {
+            note.withLock { $0 = "the result was not stored: \(error)" }
+            return nil
+        }
     }
 
     private func stored(_ key: String, in store: any ResultStore) async -> NeutralValue? {

@@ -23,6 +23,7 @@ extension TaskFunction {
 
 extension Client {
     /// Removes the stored results of a function from `cached(in:ttl:refresh:)`, also those of other builds.
+    /// A call that is running meanwhile returns its result, but does not store it.
     ///
     /// - Parameter options: those of the task that does it. They choose the machine of a directory.
     /// - Returns: the number of results.

@@ -41,34 +41,69 @@ package struct StoredResult {
     }
 }
 
+/// The right to store one result, which `clear` revokes. Otherwise a call that began before it would undo it.
+protocol ResultLease: Sendable {
+    /// - Returns: false if the lease has been revoked, and nothing was stored.
+    func fill(_ data: Data) async throws -> Bool
+    func release()
+}
+
 protocol ResultStore: Sendable {
     func get(_ key: String) async throws -> Data?
-    func put(_ key: String, _ data: Data) async throws
+    /// Call it before the computation begins.
+    func lease(_ key: String) async throws -> any ResultLease
+    /// Also revokes the leases.
     /// - Returns: the number of results that it has removed.
     func clear() async throws -> Int
 }
 
 struct ClusterResults: ResultStore {
+    private struct Lease: ResultLease {
+        let cache: ClusterCache<Data>
+        let key: String
+        let version: Int64
+        let refreshes: Bool
+
+        func fill(_ data: Data) async throws -> Bool {
+            if try await cache.fill(key, data, version: version) { return true }
+            // What another call has stored meanwhile may be older than the refresh.
+            if refreshes { try await cache.delete(key) }
+            return false
+        }
+
+        func release() {}
+    }
+
     static let name = "isthmus.tasks"
     /// A decoded handle uses the client of the running task.
     private static let cache = Result { try NeutralValue.string(name).decoded(as: ClusterCache<Data>.self) }
 
     let group: String
+    let refreshes: Bool
 
     func get(_ key: String) async throws -> Data? { try await Self.cache.get().get("\(group)/\(key)") }
-    func put(_ key: String, _ data: Data) async throws {
-        try await Self.cache.get().put("\(group)/\(key)", data)
+
+    func lease(_ key: String) async throws -> any ResultLease {
+        let cache = try Self.cache.get()
+        let version = try await cache.read("\(group)/\(key)", leasing: true).version
+        return Lease(cache: cache, key: "\(group)/\(key)", version: version, refreshes: refreshes)
     }
 
-    func clear() async throws -> Int {
-        let cache = try Self.cache.get()
-        return try await cache.delete(cache.keys(prefix: "\(group)/"))
-    }
+    func clear() async throws -> Int { try await Self.cache.get().deleteAll(prefix: "\(group)/") }
 }
 
 struct DirectoryResults: ResultStore {
     struct CacheDirectoryError: Error, CustomStringConvertible {
         let description: String
+    }
+
+    /// The empty file that becomes the result. Once it is removed, it cannot be renamed any more.
+    private struct Draft: ResultLease {
+        let path: String
+        let result: String
+
+        func fill(_ data: Data) throws -> Bool { try completeDraft(path, with: Array(data), as: result) }
+        func release() { removeFile(path) }
     }
 
     private let path: String
@@ -92,17 +127,24 @@ struct DirectoryResults: ResultStore {
 
     func get(_ key: String) throws -> Data? { try Data(contentsOf: URL(filePath: file(key))) }
 
-    /// A reader that finds a part of the file has a miss, and then waits for its turn.
-    func put(_ key: String, _ data: Data) throws {
-        try? FileManager.default.removeItem(atPath: file(key))
-        try writeNewFile(file(key), Array(data))
-        try FileManager.default.setAttributes([.posixPermissions: fileMode], ofItemAtPath: file(key))
+    func lease(_ key: String) throws -> any ResultLease {
+        // With the highest bit set, the number has the 16 digits by which Python knows a draft.
+        let draft = "\(path)/\(group).\(String(randomUInt64() | 1 << 63, radix: 16)).draft"
+        try writeNewFile(draft, [])
+        try FileManager.default.setAttributes([.posixPermissions: fileMode], ofItemAtPath: draft)
+        return Draft(path: draft, result: file(key))
     }
 
     func clear() throws -> Int {
-        let names = try FileManager.default.contentsOfDirectory(atPath: path)
-            .filter { $0.hasPrefix("\(group).") && $0.hasSuffix(".result") }
-        for name in names { try FileManager.default.removeItem(atPath: "\(path)/\(name)") }
-        return names.count
+        // The drafts go first, because each may become a result until it is removed.
+        for draft in try files(endingIn: ".draft") { removeFile(draft) }
+        let results = try files(endingIn: ".result")
+        for result in results { try FileManager.default.removeItem(atPath: result) }
+        return results.count
+    }
+
+    private func files(endingIn suffix: String) throws -> [String] {
+        try FileManager.default.contentsOfDirectory(atPath: path)
+            .filter { $0.hasPrefix("\(group).") && $0.hasSuffix(suffix) }.map { "\(path)/\($0)" }
     }
 }

@@ -56,6 +56,27 @@ import Testing
             try await cache.get(["count", "swapped", "runs"]) == ["count": 40, "swapped": 20, "runs": 1])
     }
 
+    @Test func `A computed value does not undo a write that was confirmed meanwhile`() async throws {
+        let cache = try await SharedCluster.client.cache(uniqueName(), of: Int.self)
+        let writes: [(left: Int?, write: () async throws -> Void)] = [
+            (12, { try await cache.put("k", 12) }),
+            (1, { try await cache.increment("k") }),
+            (nil, { try await cache.delete("k") }),
+            (nil, { try await cache.clear() }),
+            (nil, { try await cache.destroy() }),
+            (10, { try await cache.put("another", 12) }),
+        ]
+        for (left, write) in writes {
+            let computed = try await cache.getOrCompute("k") {
+                try await write()
+                return 10
+            }
+            #expect(computed == 10)
+            #expect(try await cache.get("k") == left)
+            try await cache.delete("k")
+        }
+    }
+
     @Test func `A computation that asks for its own key fails`() async throws {
         let cache = try await SharedCluster.client.cache(uniqueName(), of: Int.self)
         let error = await #expect(throws: ServiceError.self) {

@@ -30,6 +30,25 @@ import Wire
         await client.close()
     }
 
+    @Test func `A call that runs while its results are cleared does not store its own`() async throws {
+        let client = try await SharedCluster.client
+        let folder = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString).path
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        for directory in [nil, folder] {
+            let name = uniqueName()
+            let draw = TaskFunction.swift("drawSlowly").cached(in: directory)
+            let running = try await client.submit(draw, name, as: Int.self)
+            try await client.event("\(name) began").wait()
+            #expect(try await client.clearCached(draw) == 0)
+            try await client.event("\(name) may end").set()
+            let first = try await running.value
+            let second = try await client.submit(draw, name, as: Int.self).value
+            #expect(second != first)
+            #expect(try await client.submit(draw, name, as: Int.self).value == second)
+            #expect(try await client.clearCached(draw) == 1)
+        }
+    }
+
     @Test func `A result of version 1 is read`() throws {
         let text = "lQHZIDQ3NWM5MjdiZjFmYWRmODg1M2NjYjM2OTA3NjU0ZDA2zxj1+oUo/HMBzwb7BXj96Q0cxAqRz0+hw+Q8e9Tk"
         let data = try #require(Data(base64Encoded: text))

@@ -1,4 +1,4 @@
-"""The three things that the bridge needs from the client. No other module of the bridge loads the client.
+"""The few things that the bridge needs from the client. No other module of the bridge loads the client.
 
 The client imports the bridge, and a worker may have only the bridge. So the client is a plug-in here, which
 is loaded when a task first needs it.
@@ -42,7 +42,7 @@ class CheckpointStore(Protocol):
 
 
 class ClientFeatures(Protocol):
-    """Handles of actors, their checkpoints, and the locks of the cluster."""
+    """Handles of actors, their checkpoints, and the locks and cache leases of the cluster."""
 
     unavailable: type[Exception]
     """What locks and caches raise if the task cannot reach the cluster."""
@@ -55,6 +55,9 @@ class ClientFeatures(Protocol):
 
     def lock(self, name: str) -> AbstractContextManager[object]:
         """The lock with this name in the cluster of the running task, which keeps its slot if it is free."""
+
+    def cache_leases(self, cache: Any) -> Any:
+        """An object with `take(key)` and `fill(key, value, version)` for the handle of a cache."""
 
     def writers_lock(self, name: str) -> AbstractContextManager[object]:
         """Like `lock`, but the task keeps its slot also while it waits."""

@@ -31,6 +31,11 @@ class _Features(ClientFeatures):
 
         return RarelyHeldLock(current(), name)
 
+    def cache_leases(self, cache: Any) -> Any:
+        from .._services.cache.cache import Leases
+
+        return Leases(cache)
+
     def writers_lock(self, name: str) -> AbstractContextManager[object]:
         from .._services.locks import WritersLock
 

@@ -295,6 +295,7 @@ class View(Calls):
         They are removed where `submit` would store them, so name a directory as for a call:
         `client.options(cache="results/").clear_cached(fn)`. Without the option `cache`, here or on the
         function, it is the cache of the cluster. A directory is cleared by a task on each worker.
+        A call that is running meanwhile returns its result, but does not store it.
         """
         asked = self._task_options
         options = fn.merged_options(asked) if isinstance(fn, TaskFunction) else asked

@@ -138,6 +138,9 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
     }
 
     /// The value of a key. If it is missing, one caller in the cluster computes it, and the others wait.
+    ///
+    /// If the key is written, deleted or cleared during the computation, that write stays: the computed value
+    /// is returned to this caller, but not stored.
     nonisolated(nonsending) public func getOrCompute(
         _ key: String, ttl: Duration? = nil, _ compute: () async throws -> Value
     ) async throws -> Value {
@@ -152,11 +155,12 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
                 .invalid, "the computation of \"\(key)\" asks for its own value, and would wait forever")
         }
         return try await link.client().lock(lock).withLock { _ in
-            if let value = try await read(key).value { return value }
+            let present = try await read(key, leasing: true)
+            if let value = present.value { return value }
             let value = try await Computations.$locks.withValue(Computations.locks + [lock]) {
                 try await compute()
             }
-            try await put(key, value, ttl: ttl)
+            _ = try await fill(key, value, version: present.version, ttl: ttl)
             return value
         }
     }
@@ -179,9 +183,37 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
     }
 
     /// The value at the primary, and its version.
-    fileprivate func read(_ key: String) async throws -> (value: Value?, version: Int64) {
-        let reply = try await link.ask(.get, [Item(try coding.key(key))]) { $0.isFresh = true }
+    /// - Parameter leasing: gives a missing key a version too, which ends with the next write to the key.
+    func read(_ key: String, leasing: Bool = false) async throws -> (value: Value?, version: Int64) {
+        let reply = try await link.ask(.get, [Item(try coding.key(key))]) {
+            $0.isFresh = true
+            $0.number = leasing ? CacheRequest.withLeases : 0
+        }
         return (try reply.items.first?.value.map { try coding.value($0, of: key) }, reply.number)
+    }
+
+    /// Stores a computed value, unless its key has been written since `read` has returned this version.
+    /// - Returns: whether it is stored.
+    func fill(_ key: String, _ value: Value, version: Int64, ttl: Duration? = nil) async throws -> Bool {
+        let time = try Self.interval(ttl)
+        do {
+            let reply = try await link.ask(.swap, [try coding.item(key, value)]) {
+                $0.number = version
+                $0.ttl = time
+            }
+            return reply.number == 1
+        } catch let error as ServiceError where error.code == .lost {
+            return false
+        }
+    }
+
+    /// Removes the keys that begin with a prefix, and keeps computations that are under way from storing one.
+    /// - Returns: how many keys existed.
+    func deleteAll(prefix: String) async throws -> Int {
+        let listed = try await link.ask(.list, [Item(try coding.key(prefix))]) {
+            $0.number = CacheRequest.withLeases
+        }
+        return try await delete(listed.items.map(\.key.text))
     }
 
     private func ask(_ verb: CacheRequest.Verb, _ items: [Item], ttl: Duration? = nil) async throws

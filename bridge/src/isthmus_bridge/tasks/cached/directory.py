@@ -18,6 +18,7 @@ from typing import Any, Final
 from isthmus_bridge.base.limits import INLINE_BYTES_MAX
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.tasks.cached.entries import Entry
+from isthmus_bridge.tasks.cached.leases import Lease
 
 __all__ = ["Directory", "clear", "decoded", "encoded", "opened", "substitute"]
 
@@ -114,30 +115,32 @@ class Directory:
         )
 
     def clear(self) -> int:
-        """Remove the results, and return their number."""
+        """Revoke the leases, remove the results, and return their number."""
         if not os.path.lexists(self._path):
             return 0
-        names, count = os.listdir(self._path), 0
-        if any(name.partition(".")[2] == "result" for name in names):
+        if any(name.partition(".")[2] == "result" for name in os.listdir(self._path)):
             os.close(self._create(f"{self._start}cleared", 0))
-        for path in (f"{self._path}/{name}" for name in names):
-            if path.startswith(self._start) and path.endswith(".result"):
+        # The drafts go first, because each may become a result until it is removed.
+        self._remove_all(".draft")
+        return self._remove_all(".result")
+
+    def _remove_all(self, ending: str) -> int:
+        count = 0
+        for path in (f"{self._path}/{name}" for name in os.listdir(self._path)):
+            if path.startswith(self._start) and path.endswith(ending):
                 with contextlib.suppress(FileNotFoundError):
                     os.unlink(path)
                     count += 1
         return count
 
     def put(self, key: str, entry: Entry) -> None:
-        """Store a result. It is not synced: after a loss of power, the checksum makes it a miss."""
-        draft = f"{self._path}/{key}.{os.urandom(8).hex()}.draft"
-        try:
-            with open(self._create(draft, os.O_EXCL), "wb") as file:
-                file.writelines(encoded(key, entry))
-            os.replace(draft, self._file(key))
-        except BaseException:
-            with contextlib.suppress(OSError):
-                os.unlink(draft)
-            raise
+        """Store a result that is already known."""
+        with contextlib.closing(_Draft(self)) as draft:
+            draft.fill(key, entry)
+
+    def lease(self, key: str, *, refreshes: bool) -> Lease:  # noqa: ARG002
+        """Take the right to store a result. It and its use raise `OSError`."""
+        return _Draft(self)
 
     def _create(self, path: str, flags: int) -> int:
         self.open()
@@ -179,6 +182,30 @@ class Directory:
             return False
         stack.callback(_remove, path)
         return True
+
+
+class _Draft:
+    """The empty file that becomes a result. It is a lease, because a removed file cannot be renamed."""
+
+    def __init__(self, directory: Directory) -> None:
+        self._directory = directory
+        self._path = f"{directory._start}{os.urandom(8).hex()}.draft"
+        os.close(directory._create(self._path, os.O_EXCL))
+
+    def fill(self, key: str, entry: Entry) -> bool:
+        """The file is not synced: after a loss of power, the checksum makes it a miss."""
+        try:
+            # The directory may have been opened to others during the call.
+            self._directory._mode()
+            with open(os.open(self._path, os.O_WRONLY | os.O_NOFOLLOW), "wb") as file:
+                file.writelines(encoded(key, entry))
+            os.replace(self._path, self._directory._file(key))
+        except FileNotFoundError:
+            return False
+        return True
+
+    def close(self) -> None:
+        _remove(self._path)
 
 
 def substitute(path: str) -> str:

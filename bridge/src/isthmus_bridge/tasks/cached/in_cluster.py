@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from isthmus_bridge.base import client_features
 from isthmus_bridge.tasks.cached.entries import Entry
+from isthmus_bridge.tasks.cached.leases import Lease
 
 __all__ = ["NAME", "TOKEN", "InCluster", "turn", "turn_async"]
 
@@ -41,12 +42,9 @@ class InCluster:
         end = _HEAD.size + size
         return Entry(data[end:], buffers, is_plain, stored_at, data[_HEAD.size : end])
 
-    def put(self, key: str, entry: Entry) -> None:
-        """Store a result. Raises the errors of the cache."""
-        buffers = [pickle.PickleBuffer(buffer) for buffer in entry.buffers]
-        is_usual = entry.is_plain and not buffers
-        data = _HEAD.pack(entry.stored_at, len(entry.fingerprint)) + entry.fingerprint + entry.data
-        self._cache.put(self._start + key, data if is_usual else (data, buffers, entry.is_plain))
+    def lease(self, key: str, *, refreshes: bool) -> Lease:
+        """Take the right to store a result. It and its use raise the errors of the cache."""
+        return _KeyLease(self._cache, self._start, key, refreshes=refreshes)
 
     def revoke_answers(self) -> None:
         """Make all clients forget the results that they have read. Raises the errors of the cache."""
@@ -59,6 +57,40 @@ class InCluster:
     def locked_async(self, key: str) -> contextlib.AbstractAsyncContextManager[None]:  # noqa: ARG002
         """See `locked`."""
         return contextlib.nullcontext()
+
+
+class _KeyLease:
+    """The cache's own lease on the key of the result."""
+
+    def __init__(self, cache: Any, start: str, key: str, *, refreshes: bool) -> None:
+        self._cache = cache
+        self._leases = client_features.load().cache_leases(cache)
+        self._start = start
+        self._name = start + key
+        self._refreshes = refreshes
+        self._version: int = self._leases.take(self._name)
+
+    def fill(self, key: str, entry: Entry) -> bool:
+        name = self._start + key
+        # What the call has imported can change its key. The new lease counts only if the first still stands.
+        version = self._version if name == self._name else self._leases.take(name)
+        stands = name == self._name or self._leases.take(self._name) == self._version
+        if stands and self._leases.fill(name, _cache_value(entry), version):
+            return True
+        if self._refreshes:
+            # What another call has stored meanwhile may be older than the refresh.
+            self._cache.delete(name)
+        return False
+
+    def close(self) -> None:
+        """The cache drops unused leases by itself."""
+
+
+def _cache_value(entry: Entry) -> Any:
+    buffers = [pickle.PickleBuffer(buffer) for buffer in entry.buffers]
+    is_usual = entry.is_plain and not buffers
+    data = _HEAD.pack(entry.stored_at, len(entry.fingerprint)) + entry.fingerprint + entry.data
+    return data if is_usual else (data, buffers, entry.is_plain)
 
 
 @contextlib.contextmanager

@@ -23,6 +23,7 @@ from isthmus_bridge.runtime.imports import history
 from isthmus_bridge.tasks.cached import entries, fingerprints, inputs, outlines
 from isthmus_bridge.tasks.cached.directory import Directory, opened
 from isthmus_bridge.tasks.cached.in_cluster import InCluster, turn, turn_async
+from isthmus_bridge.tasks.cached.leases import Lease, Unavailable
 from isthmus_bridge.tasks.cached.mentions import Use
 from isthmus_bridge.tasks.cached.origins import UnknownCode
 from isthmus_bridge.tasks.cached.roots import RootHasher, surroundings
@@ -98,7 +99,7 @@ class Runner:
         result = self._stored(call)
         if result is None:
             with turn(call.digest.hex()), self._store.locked(call.digest.hex()):
-                result = self._stored(call) or self._adopted(call) or self._computed(call, args, kwargs)
+                result = self._stored(call) or self._computed(call, args, kwargs)
         value = result if self._is_whole_task and result.detail else result.value
         return _returning(value) if self._needs_coroutine else value
 
@@ -110,12 +111,7 @@ class Runner:
         result = await to_thread(self._stored, call)
         if result is None:
             async with turn_async(call.digest.hex()), self._store.locked_async(call.digest.hex()):
-                result = await to_thread(lambda: self._stored(call) or self._adopted(call))
-                if result is None:
-                    began = time.monotonic()
-                    with Watch(self._function, call.arguments) as watch:
-                        value = await self._call(args, kwargs)
-                    result = await to_thread(self._kept, call, value, watch, began)
+                result = await to_thread(self._stored, call) or await self._computed_async(call, args, kwargs)
         return result if self._is_whole_task and result.detail else result.value
 
     def _identify(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> _Call:
@@ -165,7 +161,13 @@ class Runner:
         except UnknownCode:
             return None
 
-    def _adopted(self, call: _Call) -> Detailed | None:
+    def _lease(self, call: _Call) -> Lease:
+        try:
+            return self._store.lease(call.key(fingerprints.of(call.uses)), refreshes=self._plan.refreshes)
+        except Exception as error:
+            return Unavailable(error)
+
+    def _adopted(self, call: _Call, lease: Lease) -> Detailed | None:
         """A result that was stored without a fingerprint. It gets that of the present code."""
         store = self._store
         if not isinstance(store, Directory) or self._plan.refreshes:
@@ -180,8 +182,8 @@ class Runner:
         except UnknownCode:
             return None
         # The directory may be read-only.
-        with contextlib.suppress(OSError):
-            store.put(call.key(code), entry)
+        with contextlib.suppress(OSError, UnknownCode):
+            lease.fill(call.key(code), entry)
             store.drop_older(call.digest.hex())
         return result
 
@@ -201,10 +203,27 @@ class Runner:
         return hit
 
     def _computed(self, call: _Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Detailed:
-        began = time.monotonic()
-        with Watch(self._function, call.arguments) as watch:
-            value = self._completed(args, kwargs)
-        return self._kept(call, value, watch, began)
+        with contextlib.closing(self._lease(call)) as lease:
+            if adopted := self._adopted(call, lease):
+                return adopted
+            began = time.monotonic()
+            with Watch(self._function, call.arguments) as watch:
+                value = self._completed(args, kwargs)
+            return self._kept(call, value, watch, began, lease)
+
+    async def _computed_async(self, call: _Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Detailed:
+        from asyncio import to_thread
+
+        lease = await to_thread(self._lease, call)
+        try:
+            if adopted := await to_thread(self._adopted, call, lease):
+                return adopted
+            began = time.monotonic()
+            with Watch(self._function, call.arguments) as watch:
+                value = await self._call(args, kwargs)
+            return await to_thread(self._kept, call, value, watch, began, lease)
+        finally:
+            await to_thread(lease.close)
 
     def _completed(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         value = self._call(args, kwargs)
@@ -226,13 +245,13 @@ class Runner:
             )
         return value
 
-    def _kept(self, call: _Call, value: Any, watch: Watch, began: float) -> Detailed:
+    def _kept(self, call: _Call, value: Any, watch: Watch, began: float, lease: Lease) -> Detailed:
         if guests.debugged_at >= began:
             return Detailed("the result was not stored: a debugger may have changed it", value)
         try:
             code = fingerprints.of(call.uses)
             entry = inputs.attached(entries.dump(value, call.classes), watch.inputs())
-            self._store.put(
+            is_stored = lease.fill(
                 call.key(code),
                 entry._replace(
                     stored_at=time.time(), fingerprint=code.to_store([*self._plan.texts, *call.texts()])
@@ -246,6 +265,8 @@ class Runner:
             detail = f"the result was not stored: {type(error).__name__}: {error}"
             _logger.warning("%s", detail)
             return Detailed(detail, value)
+        if not is_stored:
+            return Detailed("the result was not stored: it was cleared or replaced while the call ran", value)
         return Detailed(self._detail, value)
 
 

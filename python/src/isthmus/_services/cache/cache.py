@@ -14,7 +14,7 @@ from isthmus_bridge.base.released_names import keep_released_names
 
 from ..._base.threaded import awaitable
 from ..._tasks.owner import Owner
-from ...errors import ServiceError
+from ...errors import CacheUnavailable, ServiceError
 from ..codec import Codec, check_codec
 from ..handle import check_integer, microseconds
 from ..locks import Lock
@@ -86,9 +86,13 @@ class Cache(Generic[T]):
             link.memory.keep(key, value, reply, sent_at, counters)
         return value
 
-    def _read(self, key: str) -> Steps[tuple[Any, int]]:
-        """The value at the primary, or `MISSING`, and its version."""
-        reply = (yield from self._link.request(units.GET, [(encode_key(key), b"")], units.IS_FRESH)).reply
+    def _read(self, key: str, number: int = 0) -> Steps[tuple[Any, int]]:
+        """The value at the primary, or `MISSING`, and its version.
+
+        With `WITH_LEASES`, a missing key has a version too, which ends with the next write to the key.
+        """
+        items: list[Item] = [(encode_key(key), b"")]
+        reply = (yield from self._link.request(units.GET, items, units.IS_FRESH, number)).reply
         return decode_value(reply.items[0][1]) if reply.items else MISSING, reply.number
 
     def get_many(self, keys: Iterable[str]) -> dict[str, T]:
@@ -114,8 +118,8 @@ class Cache(Generic[T]):
         """Like `keys`."""
         return await run_async(self._keys(prefix))
 
-    def _keys(self, prefix: str) -> Steps[list[str]]:
-        answer = yield from self._link.request(units.LIST, [(encode_key(prefix), b"")])
+    def _keys(self, prefix: str, number: int = 0) -> Steps[list[str]]:
+        answer = yield from self._link.request(units.LIST, [(encode_key(prefix), b"")], 0, number)
         return sorted(key.decode() for key, _ in answer.reply.items)
 
     # Writing.
@@ -232,16 +236,18 @@ class Cache(Generic[T]):
     def get_or_compute(self, key: str, compute: Callable[[], T], ttl: Seconds | None = None) -> T:
         """The value of a key. If it is missing, one caller in the cluster calls `compute`; the others wait.
 
-        If that caller fails or dies, the next one computes. While a task waits, others use its slot.
+        If that caller fails or dies, the next one computes. While a task waits, others use its slot. If the
+        key is written, deleted or cleared during the computation, that write stays: the computed value is
+        returned to its caller, but not stored.
         """
         self._check_computation(compute, ttl)
         value: T = self.get(key, MISSING)
         if value is MISSING:
             with self._computing(key) as lock, lock:
-                value = run(self._read(key))[0]
+                value, version = run(self._read(key, units.WITH_LEASES))
                 if value is MISSING:
                     value = compute()
-                    self.put(key, value, ttl)
+                    run(self._fill(key, value, version, ttl))
         return value
 
     async def get_or_compute_async(
@@ -253,12 +259,22 @@ class Cache(Generic[T]):
         if value is MISSING:
             with self._computing(key) as lock:
                 async with lock:
-                    value = (await run_async(self._read(key)))[0]
+                    value, version = await run_async(self._read(key, units.WITH_LEASES))
                     if value is MISSING:
                         value = compute()
                         value = await value if inspect.isawaitable(value) else value
-                        await self.put_async(key, value, ttl)
+                        await run_async(self._fill(key, value, version, ttl))
         return cast("T", value)
+
+    def _fill(self, key: str, value: Any, version: int, ttl: Seconds | None) -> Steps[bool]:
+        """Store a computed value, unless its key has been written since `_read` has returned this version."""
+        items = [(encode_key(key), encode_value(value, self._codec))]
+        try:
+            return (yield from self._write(units.SWAP, items, version, _ttl(ttl))).number > 0
+        except CacheUnavailable as error:
+            if error.code != "lost":
+                raise
+            return False
 
     def _check_computation(self, compute: object, ttl: Seconds | None) -> None:
         self._require_order("get_or_compute")
@@ -331,6 +347,25 @@ class Cache(Generic[T]):
 
     def __repr__(self) -> str:
         return f"<Cache {self.name!r}, {self.consistency}>"
+
+
+class Leases:
+    """The steps of `get_or_compute` one by one, for cached tasks."""
+
+    def __init__(self, cache: Cache[Any]) -> None:
+        self._cache = cache
+
+    def take(self, key: str) -> int:
+        """The version of a key, also of a missing one."""
+        return run(self._cache._read(key, units.WITH_LEASES))[1]
+
+    def fill(self, key: str, value: Any, version: int) -> bool:
+        """Write the value if the key still has this version. Returns whether it did."""
+        return run(self._cache._fill(key, value, version, None))
+
+    def delete_all(self, prefix: str) -> int:
+        """Remove the keys that begin with a prefix, and revoke their leases. Returns how many existed."""
+        return self._cache.delete_many(run(self._cache._keys(prefix, units.WITH_LEASES)))
 
 
 def _resumed(

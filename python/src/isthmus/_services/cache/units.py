@@ -17,6 +17,8 @@ Item: TypeAlias = tuple[bytes, Encoded]
 GET, CONTAINS, PUT, DELETE, SWAP, INCREMENT, LIST, COUNT, CLEAR = range(1, 10)
 WRITES: Final = frozenset({PUT, DELETE, SWAP, INCREMENT, CLEAR})
 IS_REPEAT, IS_FRESH, KEEPS_COPY = 1, 2, 4
+#: As the number of a `GET`, it asks for a lease on a missing key. A `LIST` then also names such keys.
+WITH_LEASES: Final = 1
 DONE, UNCERTAIN, TIMED_OUT, UNKNOWN_CACHE, UNSUPPORTED, TOO_LARGE, NOT_INTEGER, OVERFLOW = range(8)
 
 #: The header of the unit; kind, verb, flags, near hits; cache, client, sequence, seen, since; number, time to
