@@ -26,9 +26,11 @@ final class TokenExpiry: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if authorization == nil, case .headers(let frame) = unwrapInboundIn(data) {
-            authorization = frame.headers["authorization"]
-            // Probes need no token.
-            if frame.headers.first(name: ":path") != "/grpc.health.v1.Health/Watch" { scheduleCheck(context) }
+            let values: [String] = frame.headers["authorization"]
+            authorization = values
+            // Probes need no token, and other calls without one are refused when they begin.
+            let isProbe = frame.headers.first(name: ":path") == "/grpc.health.v1.Health/Watch"
+            if !isProbe, !values.isEmpty { scheduleCheck(context) }
         }
         context.fireChannelRead(data)
     }
