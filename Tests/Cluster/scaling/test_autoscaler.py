@@ -171,7 +171,7 @@ def test_a_broken_host_is_passed_over_and_a_remote_shell_gets_quoted_words(scale
 
 def test_the_nodes_of_a_removed_pool_are_named(scaled, cluster):
     listed = ["echo", "{cluster}-old-pool-3-0000002a", "other-cpu-3-0000002b", "{cluster}-notes"]
-    scaled.start({"provider": "command", "list": listed, "start": ["true", "{arguments}"], "stop": ["true"]})
+    scaled.start(scaled.commands() | {"list": listed})
     eventually(lambda: "old-pool-3-0000002a" in cluster.log("scheduler"), "the node is named")
     assert cluster.log("scheduler").count("belongs to no pool") == 1
 
