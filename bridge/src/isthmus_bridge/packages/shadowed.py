@@ -24,7 +24,7 @@ _PIN: Final = re.compile(r"^([\w.-]+)==([^\s;\\]+).*(?:\n .*)*?\n +# from (\S+)"
 
 class _Release(NamedTuple):
     version: str
-    index: str
+    url: str
 
 
 def warn(uv: Uv, asked: Requirements, settings: Settings, of_project: list[str], settled: set[str]) -> None:
@@ -55,7 +55,7 @@ def warn(uv: Uv, asked: Requirements, settings: Settings, of_project: list[str],
         other = of_pip.get(name, used)
         if other.version != used.version:
             uv.note(
-                f"{name} is taken from {used.index}, which has {used.version}, although {other.index} has "
+                f"{name} is taken from {used.url}, which has {used.version}, although {other.url} has "
                 f"{other.version}: unlike pip, uv uses only the first index that has a package. If that is "
                 f"right, pin {name}=={used.version}. If you trust all indexes, set index-strategy = "
                 '"unsafe-best-match" in a uv.toml beside the requirements file'
@@ -81,4 +81,4 @@ def _releases(uv: Uv, requirements: Path, strategy: str) -> dict[str, _Release]:
         is_told=False,
     )  # fmt: skip
     pins = _PIN.findall(output.read_text("utf-8"))
-    return {name: _Release(version, index) for name, version, index in pins}
+    return {name: _Release(version, url) for name, version, url in pins}
