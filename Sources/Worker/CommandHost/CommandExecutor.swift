@@ -155,6 +155,11 @@ package struct CommandExecutor {
                 keepAsOutput(output)
                 throw .failed(invocation.program, status, errors: errors)
             }
+            if invocation.isText, String(validating: output, as: UTF8.self) == nil {
+                StandardStream.error.write(
+                    "isthmus: the output of \(invocation.program) is not in UTF-8, so its invalid bytes are "
+                        + "replaced. Leave out text=True to get the bytes\n")
+            }
             func stream(_ name: String, _ bytes: [UInt8]) -> NeutralPair {
                 NeutralPair(
                     .string(name),

@@ -55,6 +55,12 @@ def test_arguments_reach_the_program_unchanged(client, tmp_path):
     assert (done.returncode, done.stderr) == (0, b"")
 
 
+def test_text_that_is_not_in_utf_8_is_warned_of(client):
+    future = client.submit(command("printf", b"caf\xe9", text=True))
+    assert future.result().stdout == "caf\ufffd"
+    assert "printf is not in UTF-8" in future.output.stderr
+
+
 def test_input_environment_and_folder(client, tmp_path):
     program = tmp_path / "program"
     program.write_text('#!/bin/sh\ncat; echo " $A $B ${HOME-none} $(pwd -P)"\n')

@@ -13,6 +13,8 @@ from _locale import LC_ALL, setlocale
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from isthmus_bridge.runtime import guests
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -69,12 +71,19 @@ pending: Final[deque[Change]] = deque()
 
 
 class _Thread(threading.local):
-    #: The lock of its outermost import, with the task and the settings at its start.
-    began: tuple[Any, object, Settings] | None = None
+    #: The lock of its outermost import, with the task, the settings and the working directory at its start.
+    began: tuple[Any, object, Settings, str] | None = None
 
 
-def install(running: Callable[[], object]) -> None:
-    """Begin to watch. `running` returns the present task, or None.
+def _directory() -> str:
+    try:
+        return os.getcwd()
+    except OSError:
+        return ""
+
+
+def install(running: Callable[[], object], is_restored: Callable[[], bool]) -> None:
+    """Begin to watch. `running` returns the present task, or None. `is_restored` is false for an actor.
 
     Each import holds a lock of importlib. A wrapper around the loader would instead stay on the stack, where
     it shows in tracebacks and takes the blame for the warnings of modules.
@@ -84,7 +93,7 @@ def install(running: Callable[[], object]) -> None:
     acquire, release, thread, main = manager.__enter__, manager.__exit__, _Thread(), threading.get_ident()
 
     def enter(self: Any) -> None:
-        began = thread.began or (self, running(), _present())
+        began = thread.began or (self, running(), _present(), _directory())
         acquire(self)
         thread.began = began
 
@@ -92,10 +101,16 @@ def install(running: Callable[[], object]) -> None:
         release(self, *error)
         if thread.began is None or thread.began[0] is not self:
             return
-        (_, task, before), thread.began = thread.began, None
+        (_, task, before, directory), thread.began = thread.began, None
         # Between tasks, another thread would see the executor put the settings of a session in place.
         is_own = threading.get_ident() == main or (task is not None and task == running())
         if is_own and (after := _present()) != before:
             pending.append(Change(before, after))
+        # The directory is not kept like the other changes, because it would move the tasks of other clients.
+        if is_own and task is not None and directory != _directory() and is_restored():
+            guests.warn_client(
+                f"the import of {self._name} has changed the working directory to {_directory()}, which "
+                "holds only for one task: change it in an initializer, or use absolute paths"
+            )
 
     manager.__enter__, manager.__exit__ = enter, leave

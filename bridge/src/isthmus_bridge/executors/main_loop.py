@@ -371,6 +371,7 @@ class Executor:
     def _succeed(self, parts: tuple[results.Part, ...], detail: str = "") -> None:
         if self._log.lines:
             parts = (*parts, (results.LOG_PART, calls.RAW, self._log.take(), ()))
+            detail = detail or guests.take_warnings()
         self._finish(endings.VALUE, endings.NO_REASON, detail, parts)
 
     def _finish(

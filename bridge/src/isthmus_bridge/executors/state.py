@@ -120,7 +120,7 @@ class Keeper:
         """The baseline and the state of each task inside which another one runs."""
         _keepers.append(self)
         tenants.for_all_tasks = self.rebase
-        import_changes.install(_isthmus.running)
+        import_changes.install(_isthmus.running, lambda: not hosts_actor)
         _limit_recursion()
         _isthmus.watch_state()
 

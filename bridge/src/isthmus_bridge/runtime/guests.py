@@ -32,6 +32,27 @@ WARNING = "warning: "
 _WARNINGS_KEPT = 4096
 
 
+#: What `warn_client` has said since the last outcome with a value.
+_unsent: list[str] = []
+
+
+def warn_client(text: str) -> None:
+    """Log a warning in the executor, and repeat it with the next value for a client that shows no logs."""
+    import logging
+
+    logging.getLogger("isthmus").warning("%s", text)
+    _unsent.append(text)
+
+
+def take_warnings() -> str:
+    """The detail for an outcome that has those of `warn_client`; empty if there are none."""
+    if not _unsent:
+        return ""
+    detail = WARNING + ". ".join(_unsent)
+    _unsent.clear()
+    return detail
+
+
 @functools.lru_cache(_WARNINGS_KEPT)
 def warn_once(detail: str) -> None:
     """Log such a detail in the client."""
