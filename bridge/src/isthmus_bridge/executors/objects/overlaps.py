@@ -11,6 +11,7 @@ import dis
 import functools
 import os
 import sys
+import warnings
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.executors.objects import scopes, settings
@@ -22,9 +23,6 @@ if TYPE_CHECKING:
 #: The managers of these modules set only what `scopes` or asyncio keep apart for each task.
 _ISOLATED = (
     "anyio", "asyncio", "decimal", "numpy", "torch.amp", "torch.autograd.grad_mode", "torch.device",
-    "warnings",
-    # The module of `warnings` since Python 3.14.
-    "_py_warnings",
     # `withEventLoop` enters it.
     "contextlib.AsyncExitStack",
 )  # fmt: skip
@@ -70,6 +68,9 @@ class CoroutineModes:
 
 def name_if_shared(maker: Any) -> str | None:
     """The name of the class or function of a manager; None if it has no state that other tasks could see."""
+    # Its module depends on the version of Python.
+    if maker is warnings.catch_warnings:
+        return None
     name = f"{getattr(maker, '__module__', '')}.{getattr(maker, '__qualname__', 'a context manager')}"
     return None if any(f"{name}.".startswith(f"{one}.") for one in _ISOLATED) else name
 
