@@ -48,7 +48,7 @@ final class FailureLog: Sendable {
     }
 
     /// Returns whether the cause is due to be logged.
-    private func admit(_ key: String) -> Bool {
+    func admit(_ key: String) -> Bool {
         let now = ContinuousClock.now
         return causes.withLock { causes in
             if causes[key] == nil, causes.count >= Limits.loggedFailuresMax {

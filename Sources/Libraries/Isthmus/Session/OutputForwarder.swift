@@ -21,6 +21,9 @@ final class OutputForwarder: Sendable {
         }
     }
 
+    /// The detail of an outcome begins with this if a Python executor wants the client to log it.
+    private static let warningPrefix = "warning: "
+
     private let queue = DispatchQueue(label: "isthmus-output")
     private let state = ClientMutex((bytes: 0, dropped: 0))
     private let prints: Bool
@@ -46,6 +49,9 @@ final class OutputForwarder: Sendable {
         let mayHaveNotices = entry.options.isOfInterpreter || entry.options.placement.drives != nil
         if !prints, !isPlain, mayHaveNotices { showNotices(of: outcome) }
         if outcome.head.status != .value { failures.note(outcome.error(of: entry)) }
+        if outcome.detail.hasPrefix(Self.warningPrefix), failures.admit(outcome.detail) {
+            warn(String(outcome.detail.dropFirst(Self.warningPrefix.count)))
+        }
         guard prints || isPlain || logger != nil else { return }
         if follows(entry), !show(drivers.rest(outcome, of: entry.id)) { state.withLock { $0.dropped += 1 } }
         let shown = isPlain ? live.withLock { $0.removeValue(forKey: entry.id) } : nil
@@ -94,10 +100,13 @@ final class OutputForwarder: Sendable {
         where line.starts(with: "isthmus: this driver ".utf8)
             || line.starts(with: "isthmus: this interpreter ".utf8)
         {
-            let text = String(decoding: line, as: UTF8.self)
-            queue.async { [logger] in
-                if let logger { logger.warning("\(text)") } else { StandardStream.error.write(text + "\n") }
-            }
+            warn(String(decoding: line, as: UTF8.self))
+        }
+    }
+
+    private func warn(_ text: String) {
+        queue.async { [logger] in
+            if let logger { logger.warning("\(text)") } else { StandardStream.error.write(text + "\n") }
         }
     }
 

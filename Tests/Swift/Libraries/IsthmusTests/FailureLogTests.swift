@@ -61,6 +61,28 @@ import Testing
         for (text, cause) in zip(messages.all, causes) { #expect(text.contains(cause)) }
     }
 
+    @Test func `The caller of an actor whose checkpoints fail is warned once`() async throws {
+        let messages = Messages()
+        let client = try await Client(
+            connecting: SharedCluster.client.address, forwardOutput: false, logger: messages.logger)
+        let source = """
+            class Unsaved:
+                checkpoint_seconds = 0.02
+                def answer(self): return 42
+                def __checkpoint__(self): raise OSError("the disk is full")
+                def __restore__(self, state): pass
+            """
+        let actor = try await client.actor(.python(source: source, name: "Unsaved"))
+        try await eventually("the failed checkpoint is logged") {
+            try await actor.call("answer", as: Int.self).value == 42 && !messages.all.isEmpty
+        }
+        #expect(try await actor.call("answer", as: Int.self).value == 42)
+        try await actor.kill()
+        await client.close()
+        #expect(messages.all.count == 1)
+        #expect(messages.all.allSatisfy { $0.contains("Unsaved cannot be saved (OSError)") })
+    }
+
     @Test func `A call during the block of another task is logged, unless both take a lock`() async throws {
         let messages = Messages()
         let client = try await Client(
