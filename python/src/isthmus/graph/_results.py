@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
+import copy
 import html
 import operator
+import sys
 from collections.abc import ItemsView, Iterator, Mapping, Sequence, ValuesView
 from functools import cached_property
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 import pyarrow as pa
 
@@ -14,6 +17,8 @@ from ._ids import Ids
 
 #: The rows that are displayed: enough to see what the columns are.
 ROWS_SHOWN: Final = 10
+#: One search in the columns takes about as long as this many entries of a dict take to make.
+_LOOKUP_COST: Final = 64
 
 
 class Table:
@@ -106,7 +111,10 @@ class Result(Table, Mapping[Any, Any]):
     """A table with the column `id` and one or more columns of values. It is also a mapping from the ids.
 
     `result[id]` is the value of this id, or a dict by the names of the columns if there are several.
+    pandas treats a result as a dict: `pandas.DataFrame({"rank": result})` has the ids as its index.
     """
+
+    _lookups = 0
 
     def __init__(
         self, table: pa.Table, labels: Sequence[Any] | None = None, id_columns: Sequence[str] = ("id",)
@@ -154,7 +162,17 @@ class Result(Table, Mapping[Any, Any]):
         order = pc.array_sort_indices(ids)
         return Ids(len(self), ids.take(order)), order.to_numpy()
 
+    @cached_property
+    def _by_id(self) -> dict[Any, Any]:
+        return self.to_dict()
+
     def __getitem__(self, node: Any) -> Any:
+        # `dict(result)` and pandas look up every id, whereas a few lookups must not cost a large dict.
+        self._lookups += 1
+        if (self._lookups - 1) * _LOOKUP_COST > len(self):
+            with contextlib.suppress(KeyError, TypeError):
+                found = self._by_id[node]
+                return copy.deepcopy(found) if isinstance(found, dict | list) else found
         ids, rows = self._index
         row = int(rows[ids.number(node)])
         values = {name: self._list(name, 1, row)[0] for name in self._names}
@@ -170,6 +188,34 @@ class Result(Table, Mapping[Any, Any]):
     def values(self) -> ValuesView[Any]:
         """The values, in the order of the rows."""
         return self.to_dict().values()
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """`dict` if pandas asks, because it takes the keys of any other mapping as the values of a column.
+
+        A subclass of `dict` would need a Python object for each node. And libraries that read a result as a
+        table, such as Arrow, would take its ids as the names of columns.
+        """
+        asking = sys._getframe(0).f_back
+        if asking is None or not str(asking.f_globals.get("__name__")).startswith("pandas.core."):
+            return type(self)
+        # `frame.loc[result.top(3)]` selects rows by the ids, and would refuse a dict.
+        functions = {frame.f_code.co_name for frame in (asking, asking.f_back) if frame is not None}
+        return type(self) if "check_dict_or_set_indexers" in functions else dict
+
+    @property
+    def __array_interface__(self) -> NoReturn:
+        """Raise `TypeError`, because NumPy would take the ids where the values may be meant.
+
+        With `__array__` instead, pandas would no longer accept a result as the labels of an index.
+        """
+        raise TypeError(
+            "a result maps ids to values, so it is no array: pass list(result.values()) for the values, or "
+            "list(result) for the ids"
+        )
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {name: value for name, value in vars(self).items() if name not in {"_by_id", "_lookups"}}
 
 
 def as_text(value: object) -> str:
