@@ -163,3 +163,11 @@ def test_what_is_read_as_a_whole_has_a_limit(cluster, saved, monkeypatch):
     for content in (zipped({"g": GRAPHML.format("", " " * 1000)}), workbook(A=[[1, 2]])):
         with pytest.raises(GraphFileError, match="MiB when unpacked"):
             read(saved(content), client=cluster)
+
+
+@pytest.mark.parametrize(("repeats", "weight"), [("first", 5.0), ("last", 7.0)])
+def test_repeats_follow_the_order_of_a_gml_file(cluster, tmp_path, repeats, weight):
+    edges = "edge [ source 2 target 1 weight 5 ] edge [ source 1 target 2 weight 7 ]"
+    (path := tmp_path / "g.gml").write_text(f"graph [ directed 1 node [ id 1 ] node [ id 2 ] {edges} ]")
+    graph = read(path, directed=False, repeats=repeats, client=cluster)
+    assert graph.edges().to_list() == [(1, 2, weight)]

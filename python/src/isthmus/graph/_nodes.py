@@ -106,7 +106,7 @@ def map_nodes(
     count = min(max(len(chosen) // limits.MAP_NODES_PER_CHUNK, limits.MAP_CHUNKS_MIN), limits.CHUNKS_MAX)
     values: list[Any] = []
     # What the function captures is sent once, and not with each chunk.
-    shared = graph.client.put((function, graph.labels))
+    shared = graph.client.put_argument((function, graph.labels))
     graph.run_chunks(job, apply, divided(chosen, count), (shared,), values.extend)
     return _columns(values)
 

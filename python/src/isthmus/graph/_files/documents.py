@@ -34,8 +34,10 @@ _TYPES: Final = {
 _TIMES: Final = ("start", "end", "startopen", "endopen", "timestamp", "timestamps", "intervals")
 _GML_WORDS: Final = re.compile(
     r'(?P<text>"[^"]*")|(?P<remark>#.*)|(?P<graph>\bgraph\s*\[)|(?<![\w.])(?P<digits>\d+)(?=[eE][+-]?\d)'
-    r"|\b(?i:nan|inf)\b"
+    r"|(?P<edge>\bedge\s*\[)|\b(?i:nan|inf)\b"
 )
+#: networkx gives the edges by their sources, so each edge of GML gets its place in the file as an attribute.
+_GML_PLACE: Final = "isthmusplace"
 
 
 @contextlib.contextmanager
@@ -197,6 +199,7 @@ def _respelled(found: re.Match[str]) -> str:
         "text": word.replace("\n", "&#10;") + "\n" * word.count("\n"),
         "remark": "",
         "graph": word + " multigraph 1 ",
+        "edge": f"{word} {_GML_PLACE} {found.start()} ",
         "digits": word + ".",
     }.get(found.lastgroup or "", word.upper())
 
@@ -211,6 +214,7 @@ def gml(file: File) -> Document:
         Edge(source, target, bool(values.pop("directed", directed)), values)
         for source, target, values in graph.edges(data=True)
     ]
+    edges.sort(key=lambda edge: edge.values.pop(_GML_PLACE, 0))
     # An undirected graph of networkx does not keep which end was the source.
     if not directed and any(edge.directed for edge in edges):
         raise file.error(None, "some edges are directed, but the graph is not. Give it the line `directed 1`")
