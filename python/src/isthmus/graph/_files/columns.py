@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Final, NamedTuple
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
 
+from .._notes import Note
 from .limits import SHOWN_CHARACTERS, SHOWN_NAMES
+from .unnamed_ends import are_contradicted, are_doubtful, are_reversed, candidate, other_end
+
+#: Gives the first values of the column at a position.
+FirstValues = Callable[[int], Iterable[Any]]
 
 #: Names of columns that need no argument, as `_word` spells them.
 _ENDS: Final = [
@@ -41,6 +46,8 @@ class Wanted:
     source: str | int | None = None
     target: str | int | None = None
     weight: str | int | bool | None = None
+    #: With False, it does not matter which end is the source.
+    directed: bool | None = field(default=None, compare=False)
 
     def __post_init__(self) -> None:
         for role, given in (("source", self.source), ("target", self.target), ("weight", self.weight)):
@@ -119,7 +126,7 @@ def position_of(role: str, given: str | int, names: Sequence[str] | None, width:
     return found[0]
 
 
-def choose(wanted: Wanted, names: Sequence[str] | None, width: int) -> Columns:
+def choose(wanted: Wanted, names: Sequence[str] | None, width: int, first_values: FirstValues) -> Columns:
     """The columns of a table that has `names`, or none. Raises `ValueError` rather than guess."""
     weight = None
     if wanted.weight is None:
@@ -136,9 +143,48 @@ def choose(wanted: Wanted, names: Sequence[str] | None, width: int) -> Columns:
             weight = None
     else:
         source, target = _ends(names, width, weight)
+        if names is not None and (source, target) != known_ends(names):
+            source, target = ends_by_position(wanted, names, (source, target), first_values)
     if len({source, target, weight}) < 3:
         raise ValueError("source, target and weight must be different columns")
     return Columns(source, target, weight)
+
+
+def ends_by_position(
+    wanted: Wanted, names: Sequence[str], ends: tuple[int, int], first_values: FirstValues
+) -> tuple[int, int]:
+    """The two columns in the order that their names say. Raises `ValueError` if they say something else."""
+    first, second = (candidate(names[end], first_values(end)) for end in ends)
+    if are_reversed([first.name, second.name]) and first.is_attribute == second.is_attribute:
+        return ends[1], ends[0]
+    if are_contradicted(first, second, wanted.directed is not False):
+        raise _unclear(names, other_end([first.name, second.name]))
+    return ends
+
+
+def doubted_ends(
+    wanted: Wanted, names: Sequence[str] | None, columns: Columns, first_values: FirstValues, place: str = ""
+) -> tuple[Note, ...]:
+    """A warning, if a column that was chosen by its position may hold no nodes."""
+    ends = columns.source, columns.target
+    if not names or wanted.source is not None or ends == known_ends(names):
+        return ()
+    first, second = (candidate(names[end], first_values(end)) for end in ends)
+    if not are_doubtful(first, second):
+        return ()
+    cause = (
+        f"the edges are taken to lead from {shown(first.name)} to {shown(second.name)}, but one of these "
+        "columns may hold no nodes. Name the ends with source= and target="
+    )
+    return (Note(cause, True, place),)
+
+
+def _unclear(names: Sequence[str] | None, missing: str | None) -> ValueError:
+    cause = (
+        f"the header has no column {missing}" if missing else "it is not clear which columns hold the edges"
+    )
+    given = "" if names is None else f" The columns are {listed(names)}."
+    return ValueError(f"{cause}.{given} Name them with source= and target=")
 
 
 def _may_be_times(ends: tuple[int, int], names: Sequence[str], free: list[int]) -> bool:
@@ -164,9 +210,8 @@ def _ends(names: Sequence[str] | None, width: int, weight: int | None) -> tuple[
             return known
     if len(free) == 2:
         return free[0], free[1]
+    missing = other_end([names[place] for place in free]) if names else None
+    if len(free) > 2 or missing:
+        raise _unclear(names, missing)
     given = "" if names is None else f" The columns are {listed(names)}."
-    if len(free) < 2:
-        raise ValueError(f"an edge needs a column of sources and one of targets.{given}".rstrip("."))
-    raise ValueError(
-        f"it is not clear which columns hold the edges.{given} Name them with source= and target="
-    )
+    raise ValueError(f"an edge needs a column of sources and one of targets.{given}".rstrip("."))

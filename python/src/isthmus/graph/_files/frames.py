@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -17,7 +18,18 @@ from .._lookalikes import lookalike_notes
 from .._notes import Note, announced
 from ..graph import Graph
 from .assembly import assemble, check_repeats, repeat_notes
-from .columns import Columns, Wanted, choose, known_ends, listed, positions, weight_name
+from .column_names import certain_end, is_detail, is_weight
+from .columns import (
+    Columns,
+    Wanted,
+    choose,
+    doubted_ends,
+    ends_by_position,
+    known_ends,
+    listed,
+    positions,
+    weight_name,
+)
 from .layout import Options
 from .matrices import resembles_matrix
 from .node_frames import given_nodes
@@ -50,10 +62,35 @@ def _is_like_matrix(frame: Frame, edges: Any) -> bool:
     return resembles_matrix([frame.column(place) for place in range(frame.width)])
 
 
+def _first_values(frame: Frame, place: int) -> Iterable[Any]:
+    return first_values(frame.column(place))
+
+
+def _fit_positions(fields: list[str]) -> bool:
+    """Whether the fields of a named tuple may mean a source, a target and perhaps a weight."""
+    if any(map(is_weight, fields[:2])):
+        return False
+    if known := known_ends(fields):
+        return known == (0, 1)
+    return not any(map(certain_end, fields[2:]))
+
+
+def _columns_of_tuples(frame: Frame, fields: list[str], wanted: Wanted) -> Columns:
+    """The columns by position. A third field is the weight, unless its name says that it is none."""
+    values = partial(_first_values, frame)
+    if wanted == Wanted() and frame.width == 3 and not is_detail(fields[2]):
+        wanted = Wanted(weight=2, directed=wanted.directed)
+    source, target, weight = choose(wanted, None, frame.width, values)
+    if wanted.source is None and not known_ends(fields):
+        source, target = ends_by_position(wanted, fields, (source, target), values)
+    return Columns(source, target, weight)
+
+
 def _columns(frame: Frame, wanted: Wanted, is_like_matrix: bool) -> Columns:
     names = frame.names
-    if frame.has_tuples and names and all(names) and frame.width < 4 and not wanted.names:
-        names = None if known_ends(names) in (None, (0, 1)) else names
+    may_be_positional = frame.has_tuples and frame.width < 4 and not wanted.names
+    if may_be_positional and names and all(names) and _fit_positions(names):
+        return _columns_of_tuples(frame, names, wanted)
     if is_like_matrix and (names or frame.width > 3):
         raise ValueError(
             f"this looks like an adjacency matrix of {frame.width} nodes. {_AS_EDGES}. If each row is an "
@@ -66,7 +103,7 @@ def _columns(frame: Frame, wanted: Wanted, is_like_matrix: bool) -> Columns:
         )
     if names is None and wanted == Wanted() and frame.width == 3:
         wanted = Wanted(weight=2)
-    return choose(wanted, names, frame.width)
+    return choose(wanted, names, frame.width, partial(_first_values, frame))
 
 
 def _are_keys(frame: Frame, rows: Rows) -> bool:
@@ -115,7 +152,8 @@ def _rows(edges: Any, wanted: Wanted, directed: bool) -> tuple[Rows, str, list[N
     rows = rows_of(*(None if place is None else frame.column(place) for place in columns))
     names = frame.names or range(frame.width)
     notes = [
-        *unused_columns(names, columns, wanted, lambda place: first_values(frame.column(place))),
+        *unused_columns(names, columns, wanted, partial(_first_values, frame)),
+        *doubted_ends(wanted, frame.names, columns, partial(_first_values, frame)),
         *_left_in_view(edges, wanted),
         *stray_notes(rows[:2], "position {}".format),
     ]
@@ -177,7 +215,7 @@ def from_edges(
         ValueError: an id or a weight is missing or of the wrong kind, or the columns are not clear.
     """
     check_repeats(repeats)
-    options = Options(Wanted(source, target, weight), node_id=node_id)
+    options = Options(Wanted(source, target, weight, directed), node_id=node_id)
     if isinstance(nodes, (str, os.PathLike)):
         raise TypeError("here nodes is a table or a list of ids. For a file, use isthmus.graph.read")
     given = given_nodes(() if nodes is None else nodes, node_id)

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from functools import cache, partial
 from typing import Any, Final
 
 import pyarrow as pa
 
-from .columns import choose, weight_name
+from .columns import choose, doubted_ends, weight_name
 from .declared import check_declared_rows
-from .errors import FileNotShared
+from .errors import FileNotShared, GraphFileError
 from .layout import Layout, Options
+from .limits import SAMPLE_ROWS
 from .numbering import Rows, is_text
 from .sources import File, open_raw
 from .typed import BadValue, ids_of, weights_of
@@ -44,6 +46,12 @@ def whole_table(file: File, options: Options) -> pa.Table:
         return table.read(use_threads=False)
 
 
+def _first_values(file: File, names: tuple[str, ...], place: int) -> Iterable[Any]:
+    with _opened(file) as table:
+        batches = table.iter_batches(SAMPLE_ROWS, columns=[names[place]], use_threads=False)
+        return next((batch.column(0) for batch in batches if batch.num_columns), ())
+
+
 def layout_of_parquet(file: File, options: Options) -> Layout:
     """The columns and the row groups of the file."""
     with _opened(file) as table:
@@ -51,8 +59,11 @@ def layout_of_parquet(file: File, options: Options) -> Layout:
         types = table.schema_arrow.types
         sizes = tuple(table.metadata.row_group(group).num_rows for group in groups)
     check_declared_rows(file, sum(sizes), options)
+    first_values = cache(partial(_first_values, file, names))
     try:
-        columns = choose(options.wanted, names, len(names))
+        columns = choose(options.wanted, names, len(names), first_values)
+    except GraphFileError:
+        raise
     except ValueError as error:
         raise file.error(None, str(error)) from None
     if any(names.count(names[place]) > 1 for place in columns if place is not None):
@@ -60,7 +71,8 @@ def layout_of_parquet(file: File, options: Options) -> Layout:
     return Layout(
         file, "parquet", columns, names, width=len(names), ids=options.ids, row_groups=sizes,
         weight_name=weight_name(options.wanted, names, columns),
-        notes=unused_columns(names, columns, options.wanted, lambda at: pa.nulls(0, types[at]), file.name),
+        notes=unused_columns(names, columns, options.wanted, lambda at: pa.nulls(0, types[at]), file.name)
+        + doubted_ends(options.wanted, names, columns, first_values, file.name),
     )  # fmt: skip
 
 

@@ -121,7 +121,7 @@ def read(
         GraphFileError: with the file, the line and the cause.
     """
     options = Options(
-        Wanted(source, target, weight),
+        Wanted(source, target, weight, directed),
         format,
         header,
         delimiter,

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from .column_names import are_no_edge
 from .columns import Wanted, known_ends, positions, shown
 from .layout import BLANKS, NUMBER, REMARK, Options
 from .limits import SAMPLE_ROWS, TITLE_ROWS_MAX
@@ -117,7 +118,9 @@ def is_header(cells: list[str], wanted: Wanted) -> bool:
     """Whether the cells have the names that the user has given, or else well-known ones."""
     if isinstance(wanted.source, str) or isinstance(wanted.target, str):
         return all(positions(name, cells) for name in wanted.names)
-    return known_ends(cells) is not None or any(positions(name, cells) for name in wanted.names)
+    if known_ends(cells) is not None or are_no_edge(cells):
+        return True
+    return any(positions(name, cells) for name in wanted.names)
 
 
 class _Fit(NamedTuple):

@@ -4,8 +4,19 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from functools import partial
 
-from .columns import Columns, Wanted, choose, known_ends, listed, positions, weight_name
+from .column_names import are_well_known, is_weight
+from .columns import (
+    Columns,
+    choose,
+    doubted_ends,
+    ends_by_position,
+    known_ends,
+    listed,
+    positions,
+    weight_name,
+)
 from .errors import GraphFileError
 from .headers import Table, check_second_header, table_of, title_notes
 from .layout import BLANKS, INTEGER, MISSING, NUMBER, RESPELLED, Layout, Options
@@ -41,7 +52,10 @@ def _commented_header(remarks: list[Line], rows: list[Row], delimiter: str, opti
     text = above[-1].text.lstrip(" \t#%" + (options.comments or ""))
     for one in (delimiter, BLANKS):
         for row in split([Line(above[-1].number, text)], one, options.quotes):
-            fits = row.filled == rows[0].filled and is_header(row.cells, options.wanted)
+            has_names = is_header(row.cells, options.wanted) or (
+                options.wanted.source is None and are_well_known(row.cells)
+            )
+            fits = row.filled == rows[0].filled and has_names
             if fits and (options.wanted.names or any(map(NUMBER.fullmatch, rows[0].cells))):
                 return row
     return None
@@ -59,6 +73,8 @@ def _check_remarks(file: File, remarks: list[Line], body: list[Row]) -> None:
 def _has_only_notes(table: Table, filled: int) -> bool:
     """Whether the first two of three named columns share ids, and the third has other words."""
     if not table.header or filled != 3 or not all(table.header.cells[:2]) or known_ends(table.header.cells):
+        return False
+    if any(map(is_weight, table.header.cells[:2])):
         return False
     sources, targets, notes = (set(_cells(table.body, column)) for column in range(3))
     return (
@@ -83,10 +99,12 @@ def _look_like_weights(numbers: list[str]) -> bool:
 def _columns(file: File, table: Table, filled: int, options: Options) -> Columns:
     first = table.header or table.body[0]
     wanted = options.wanted
-    if wanted.source is None and wanted.weight is None and _has_only_notes(table, filled):
-        wanted = Wanted(0, 1)
+    names = table.header and table.header.cells[:filled]
+    first_values = partial(_cells, table.body)
     try:
-        columns = choose(wanted, table.header and table.header.cells[:filled], filled)
+        if names and wanted.source is None and wanted.weight is None and _has_only_notes(table, filled):
+            return Columns(*ends_by_position(wanted, names, (0, 1), first_values), None)
+        columns = choose(wanted, names, filled, first_values)
     except ValueError as error:
         raise file.error(first.number, str(error)) from None
     if table.header or options.wanted.source is not None or filled < 3:
@@ -247,6 +265,7 @@ def _of_edges(layout: Layout, rows: list[Row], remarks: list[Line], options: Opt
         weight_name=weight_name(options.wanted, layout.names, columns),
         notes=title_notes(file, [row for row in rows if row.number < (header or body[0]).number])
         + unused_columns(names, used, options.wanted, lambda at: _cells(plain, at), file.name)
+        + doubted_ends(options.wanted, layout.names, columns, partial(_cells, plain), file.name)
         + tuple(other_meanings(layout, rows, plain, options)),
     )
     return with_ids(layout, _cells(plain, columns.source) + _cells(plain, columns.target))

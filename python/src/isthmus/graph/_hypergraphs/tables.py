@@ -147,7 +147,10 @@ def columns_of(table: Any) -> tuple[list[str], list[Column], Mapping[bytes, byte
     for place, row in enumerate(rows):
         if not isinstance(row, (tuple, list, np.ndarray)) or len(row) != 2:
             raise BadValue(place, f"{shown(row)} is not a pair of an edge and a node")
-    return ["edge", "node"], [[row[0] for row in rows], [row[1] for row in rows]], {}
+    fields = getattr(rows[0], "_fields", ("", "")) if rows else ("", "")
+    is_reversed = fields[0].casefold() in NAMES["node"] or fields[1].casefold() in NAMES["edge"]
+    names = ["node", "edge"] if is_reversed else ["edge", "node"]
+    return names, [[row[0] for row in rows], [row[1] for row in rows]], {}
 
 
 def _is_missing(value: object) -> bool:

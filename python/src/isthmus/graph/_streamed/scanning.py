@@ -119,7 +119,9 @@ def scan(
     """
     if unknown := options.keys() - {field.name for field in dataclasses.fields(Options)[1:]}:
         raise TypeError(f"scan() got an unexpected keyword argument {min(unknown)!r}")
-    request = Request.of(paths, Options(Wanted(source, target, weight), **options), directed, nodes, repeats)
+    request = Request.of(
+        paths, Options(Wanted(source, target, weight, directed), **options), directed, nodes, repeats
+    )
     graph, notes = _scanned(choose_client(client, "embedded"), request, progress)
     graph.notes = announced(notes)
     return graph
