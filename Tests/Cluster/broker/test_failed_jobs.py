@@ -39,6 +39,23 @@ def ended(*jobs):
     eventually(lambda: all(job.status().ended for job in jobs), "the jobs end")
 
 
+def test_a_text_of_the_user_is_never_a_wildcard(client):
+    failed = client.enqueue(divmod, 1, 0)
+    ended(failed)
+    for text in "*", "?", "%", "[a-z]*", ".*", ":", " ", "*:*":
+        job = client.job(text)
+        for change in job.delete, job.retry, job.cancel, lambda job=job: job.update(divmod):
+            with pytest.raises(isthmus.UnknownJob):
+                change()
+        assert client.find_jobs(function=text).delete().changed == 0
+    empty = client.find_jobs(error="")
+    for change in empty.delete, empty.retry, empty.cancel, lambda: empty.update(divmod):
+        with pytest.raises(isthmus.ServiceError, match="`error` is empty"):
+            change()
+    assert (failed.status().state, failed.status().attempt) == ("failed", 1)
+    assert client.find_jobs().delete().changed == 1
+
+
 def test_failed_jobs_are_found_and_run_once_more_after_a_crash(cluster, tmp_path):
     state = ("--state", str(cluster.directory / "state"))
     cluster.scheduler(*state)

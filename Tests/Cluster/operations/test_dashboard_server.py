@@ -26,6 +26,16 @@ def test_data_needs_a_token_which_is_never_logged(cluster, dashboard):
     assert cluster.log("scheduler").count(dashboard.token) == 1, "only the ready line has it"
 
 
+def test_neither_an_id_nor_an_empty_filter_means_all_jobs(cluster, dashboard):
+    job = cluster.client().enqueue(abs, -1, delay=3_600)
+    assert job.cancel()
+    for query, status in ("id=*", 404), ("id=", 400), ("error=", 400), ("function=", 400), ("state=", 400):
+        assert dashboard.status(f"/api/change_jobs?do=delete&{query}", "POST") == status
+    assert job.status().state == "cancelled"
+    assert dashboard.status("/api/change_jobs?do=delete&state=cancelled", "POST") == 200
+    assert not cluster.client().jobs()
+
+
 def test_an_action_needs_post_and_an_operator(dashboard):
     def is_silenced():
         return any(rule["silenced_until_us"] for rule in dashboard.view("alerts")["rules"])

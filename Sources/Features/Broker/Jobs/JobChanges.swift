@@ -9,6 +9,27 @@ extension Jobs {
     /// In the place of an id, it stands for all jobs that pass the filter.
     private static var many: String { "*" }
 
+    /// Whether the call is for all jobs that pass its filter. A user's text never widens a request.
+    private func isForMany(_ call: Call, _ arguments: Arguments, _ host: ServiceHost) throws(ServiceFailure)
+        -> Bool
+    {
+        guard call.name == Self.many else { return false }
+        for name in ["function", "error"] where try arguments.text(name) == "" {
+            throw ServiceFailure(.invalid, "the filter `\(name)` is empty; give a text, or leave it out")
+        }
+        // Asking for no arguments throws exactly if the call has some.
+        let isBare = (try? call.arguments()) != nil
+        guard isBare, call.caller.kind != .guest else { return true }
+        // Clients of 0.4.0 send a bare call for a job whose id is "*". Their `delete` of all jobs is the same
+        // request, so that one has to go on working.
+        guard call.verb == "delete" else { return false }
+        host.warn(
+            "deletion of all jobs",
+            "all finished jobs are deleted for a client of version 0.4.0, which also asks for that when it "
+                + "is given the id `*`. Upgrade the client")
+        return true
+    }
+
     private enum Verdict {
         case changed
         /// The verb does not concern a job in this state.
@@ -19,7 +40,8 @@ extension Jobs {
     func change(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         let own = ["cancel_many": ["running"], "update": ["definition"], "retry": ["force"]][call.verb] ?? []
         let arguments = try call.arguments(among: JobFilter.argumentNames + ["after", "until"] + own)
-        let (filter, isOne) = (try JobFilter(arguments, now: host.now), call.name != Self.many)
+        let filter = try JobFilter(arguments, now: host.now)
+        let isOne = try !isForMany(call, arguments, host)
         let stops = try arguments.flag("running") ?? true
         let isForced = try arguments.flag("force") == true || isOne
         // Jobs that are enqueued meanwhile are left alone.

@@ -60,6 +60,8 @@ enum JobViews {
             let verb = ["retry": "retry", "cancel": "cancel_many", "delete": "delete"][try given.text("do")],
             (given["id"] == nil) != filter.isEmpty
         else { throw ViewFailure(.invalid, "`do` is retry, cancel or delete, with either `id` or a filter") }
+        // The service would take this name for all jobs.
+        if given["id"] == "*" { throw ViewFailure(.notFound, "there is no job \"*\"") }
         var (changed, place, reasons) = (Int64(0), [(String, NeutralValue)](), Set<String>())
         repeat {
             let step = try await value(control, "jobs", verb, given["id"] ?? "*", filter + place)

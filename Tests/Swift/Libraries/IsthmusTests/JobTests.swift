@@ -15,6 +15,10 @@ import Testing
         #expect(try #require(status.ended) >= soon)
         #expect(try await client.jobs(state: .succeeded).contains(status))
         #expect(try await serviceCode { _ = try await client.job("none").status() } == .notFound)
+        #expect(try await serviceCode { try await client.job("*").delete() } == .notFound)
+        #expect(try await serviceCode { try await client.job("*").retry() } == .notFound)
+        #expect(try await serviceCode { try await client.findJobs(error: "").delete() } == .invalid)
+        #expect(try await job.status() == status)
     }
 
     @Test func `A job waits for its rate, and keeps its key until it is cancelled`() async throws {

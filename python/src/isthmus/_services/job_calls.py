@@ -16,6 +16,8 @@ from .handle import calls_of, packed
 from .steps import Steps, ask
 
 SERVICE: Final = "jobs"
+#: In the place of an id, it stands for all jobs that pass the filter.
+_MANY: Final = "*"
 
 
 @dataclass(frozen=True)
@@ -53,13 +55,20 @@ def unknown(job_id: str) -> UnknownJob:
 def change(
     client: Owner,
     verb: str,
-    name: str,
+    job_id: str | None,
     arguments: Mapping[str, object],
     define: Callable[[], Steps[object]] | None = None,
 ) -> Steps[JobChanges]:
-    """Repeat a verb until it has looked at all jobs. `define` sends the definition that `update` names."""
+    """Change one job, or without an id all that pass the filter among the arguments.
+
+    `define` sends the definition that `update` names.
+    """
+    if job_id == _MANY:
+        raise unknown(job_id)
+    name = _MANY if job_id is None else job_id
     calls, changed, skipped = calls_of(client, SERVICE), 0, Counter[str]()
-    place: dict[str, int] = {}
+    # It tells a selection without a filter from the id "*" of an earlier client.
+    place = {"after": 0} if job_id is None else {}
     while True:
         step = yield from request(calls, verb, name, **arguments, **place)
         if step is None:

@@ -31,7 +31,7 @@ _MODULE_BYTES_MAX: Final = 200
 
 
 def update(
-    client: Owner, function: Callable[..., Any], name: str, selection: Mapping[str, object]
+    client: Owner, function: Callable[..., Any], job_id: str | None, selection: Mapping[str, object]
 ) -> Steps[JobChanges]:
     """See `JobSelection.update`."""
     calls, options = calls_of(client, SERVICE), checked_options(function, {})
@@ -39,7 +39,7 @@ def update(
     # A command may be a driver, which needs the code too.
     has_code = about["kind"] != wire.KIND_SWIFT
     code, define = definition_of(calls, function, about, definition, options if has_code else None)
-    return (yield from change(client, "update", name, {**selection, "definition": code}, define))
+    return (yield from change(client, "update", job_id, {**selection, "definition": code}, define))
 
 
 def definition_of(

@@ -16,8 +16,6 @@ from .handle import calls_of, check_name, microseconds
 from .job_calls import SERVICE, JobChanges, change, request
 from .steps import run
 
-#: In the place of an id, it stands for all jobs that pass the filter.
-_MANY = "*"
 _PAGE = 1_000
 #: A larger number is most likely a timestamp, with which all jobs would be selected.
 _SINCE_SECONDS_MAX = 10 * 366 * 86_400
@@ -92,15 +90,15 @@ class JobSelection:
         Cancelled jobs are included only if the selection names that state. Jobs with `idempotent=False` that
         have begun are skipped, unless `force` is true.
         """
-        return run(change(self._client, "retry", _MANY, {**self._filter, "force": force}))
+        return run(change(self._client, "retry", None, {**self._filter, "force": force}))
 
     def cancel(self, *, running: bool = True) -> JobChanges:
         """Cancel the unfinished jobs. If `running` is false, those that have begun go on."""
-        return run(change(self._client, "cancel_many", _MANY, {**self._filter, "running": running}))
+        return run(change(self._client, "cancel_many", None, {**self._filter, "running": running}))
 
     def delete(self) -> JobChanges:
         """Delete the finished jobs, with their arguments and results."""
-        return run(change(self._client, "delete", _MANY, self._filter))
+        return run(change(self._client, "delete", None, self._filter))
 
     def update(self, fn: Callable[..., object], /) -> JobChanges:
         """Give failed and delayed jobs this function, with the present files and `env` of this client.
@@ -109,7 +107,7 @@ class JobSelection:
         """
         if isinstance(fn, partial):
             raise TypeError("partials of one function cannot be told apart: call update on each Job")
-        return run(job_definitions.update(self._client, fn, _MANY, self._filter))
+        return run(job_definitions.update(self._client, fn, None, self._filter))
 
     def pause(self) -> bool:
         """Start no further attempt of the function's jobs, also of later ones, until `resume`.

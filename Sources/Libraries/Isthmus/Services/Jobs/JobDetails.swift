@@ -34,7 +34,7 @@ public struct JobDetails: Sendable, Hashable, Decodable {
 }
 
 extension ClusterJob {
-    private var alone: JobSelection { JobSelection(client: client, filter: [:], function: nil, name: id) }
+    private var alone: JobSelection { JobSelection(client: client, filter: [:], function: nil, id: id) }
 
     /// The errors of its attempts, and its output if it has failed.
     public func details() async throws -> JobDetails { try await found(endpoint.call("show")).decoded() }

@@ -51,8 +51,11 @@ public struct JobSelection: Sendable {
     let client: Client
     let filter: ServiceArguments
     let function: String?
-    /// The id of the only job, or the name that stands for many.
-    var name = "*"
+    /// The id of the only job; nil for all that pass the filter.
+    var id: String?
+
+    /// In the place of an id, it stands for all jobs that pass the filter.
+    private static var many: String { "*" }
 
     /// A page of the jobs, the latest first.
     ///
@@ -114,8 +117,12 @@ public struct JobSelection: Sendable {
     func change(_ verb: String, _ own: ServiceArguments = [:], defining definition: SharedDefinition? = nil)
         async throws -> JobChanges
     {
+        if id == Self.many { throw ServiceError.unknownJob(Self.many) }
+        let name = id ?? Self.many
         let endpoint = ServiceEndpoint(client, "jobs", name)
         var (changes, arguments) = (JobChanges(), filter.merging(own) { $1 })
+        // It tells a selection without a filter from the id "*" of an earlier client.
+        if id == nil { arguments["after"] = .int(0) }
         while true {
             let reply = try await endpoint.call(verb, arguments)
             if case .null = reply.value { throw ServiceError.unknownJob(name) }
