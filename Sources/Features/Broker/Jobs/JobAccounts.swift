@@ -19,6 +19,9 @@ struct JobAccounts {
     /// that only such jobs use.
     private(set) var finishedBytes = 0
     private(set) var failedBytes = 0
+    /// Of the jobs that have succeeded or were cancelled, and of those that have failed.
+    private(set) var doneShares = JobShares()
+    private(set) var failedShares = JobShares()
 
     mutating func add(_ job: EnqueuedJob) {
         job.counted = job.state(at: 0)
@@ -31,7 +34,12 @@ struct JobAccounts {
         let size = sign * job.bytes
         bytes += size
         if job.end != nil { finishedBytes += size }
-        if job.counted == .failed { failedBytes += size }
+        if job.counted == .failed {
+            failedBytes += size
+            failedShares.add(size, of: job)
+        } else if job.end != nil {
+            doneShares.add(size, of: job)
+        }
         let tally = tallies[job.path] ?? Tally(job.function)
         tally.counts[job.counted, default: 0] += sign
         tally.total += sign

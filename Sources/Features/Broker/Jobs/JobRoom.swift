@@ -1,6 +1,6 @@
 // Finished jobs give way to new work. Their memory counts as spare, so the services take more than
 // `--broker-memory` for a moment, and this then drops the oldest. Failed jobs go last, and only after the
-// alert has stood for a while.
+// alert has stood for a while. A function or a client that takes most of the memory loses its own jobs first.
 
 import Services
 import TaskModel
@@ -30,7 +30,7 @@ final class JobRoom {
         return mayDropFailed ? finished : finished - failed + min(failed, overshoot)
     }
 
-    /// Drops one job if that is necessary and allowed, and returns whether it has.
+    /// Drops or passes over one job if that is necessary and allowed, and returns whether it has.
     func dropOne(for service: Jobs, _ host: ServiceHost) -> Bool {
         (wakeUp, overshoot) = (.max, host.bytesMax / Limits.failedJobsOvershootShare)
         guard let job = (state.finished.first as? EnqueuedJob.Finished)?.job,
@@ -44,12 +44,22 @@ final class JobRoom {
         (crowdedSince, mayDropFailed) = (since, host.now >= since + Limits.failedJobsGrace)
         if !mayDropFailed { wakeUp = since + Limits.failedJobsGrace }
         guard host.bytes > host.bytesMax, job.counted != .failed || mayDropFailed else { return false }
+        wakeUp = 0
+        if passOver(job) { return true }
         warn("\(job.counted.rawValue) jobs are dropped before their time", host)
         dropped[job.counted, default: 0] += 1
         // Its definition must not wait for further jobs, or another job would be dropped in its place.
         if let definition = job.definition, definition.users == 1 { definition.idleSince = 0 }
         host.record(Change("expire", job.id), of: service)
-        wakeUp = 0
+        return true
+    }
+
+    /// Moves a job behind the others of its kind if somebody else fills the memory.
+    private func passOver(_ job: EnqueuedJob) -> Bool {
+        let hasFailed = job.counted == .failed
+        let shares = hasFailed ? state.accounts.failedShares : state.accounts.doneShares
+        guard shares.spares(job), let place = job.finished else { return false }
+        state.finished.put(place, at: shares.latestEnd + 1 + (hasFailed ? Limits.messageDelayMax : 0))
         return true
     }
 

@@ -24,6 +24,7 @@ extension HostRig {
         -> [NeutralValue]
     {
         var (counts, arguments) = ([NeutralValue](), filter)
+        arguments["after"] = .int(0)
         repeat {
             let step = try call("jobs", verb, "*", arguments).value
             counts.append(try #require(step["changed"]))
@@ -126,6 +127,31 @@ private func filled(_ count: Int) -> EncodedValue { EncodedValue(.raw, [UInt8](r
         #expect(rig.warnings.contains { $0.contains("are dropped when it is full") })
         rig.pass(2 * second)
         #expect(try rig.status("failed 0") == nil && rig.status("failed 1") == "failed")
+    }
+
+    @Test func theFunctionThatFillsTheMemoryLosesItsOwnJobs() throws {
+        try rig.enqueue("report", of: "1@reports")
+        rig.succeed(bytes: 100_000)
+        for number in 0..<30 {
+            try rig.enqueue("\(number)")
+            rig.succeed(bytes: 400_000)
+        }
+        #expect(try rig.status("report") == "succeeded" && rig.host.bytes <= 4_000_000)
+        #expect(try rig.status("20") == nil && rig.status("29") == "succeeded")
+    }
+
+    @Test func neitherAnIdNorAnEmptyFilterStandsForAllJobs() throws {
+        try rig.enqueue("a")
+        rig.fail()
+        #expect(try rig.call("jobs", "retry", "*").value == .null)
+        for verb in ["retry", "delete", "cancel_many"] {
+            #expect(try rig.call("jobs", verb, "*", ["error": .string("")]).isError)
+            #expect(try rig.call("jobs", verb, "*", ["function": .string("")]).isError)
+        }
+        #expect(try rig.status("a") == "failed")
+        // A client of 0.4.0 deletes all jobs so.
+        #expect(try rig.call("jobs", "delete", "*").value["changed"] == .int(1))
+        #expect(rig.warnings.contains { $0.contains("Upgrade the client") })
     }
 
     @Test func manyJobsAreListedAndChangedInSteps() throws {
