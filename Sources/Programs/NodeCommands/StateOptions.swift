@@ -62,8 +62,9 @@ package struct StateOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "How many sessions batches keep after their clients have left. Beyond it, the oldest finished "
-                + "ones are dropped. Default: \(Limits.leftSessionsMax), or fewer with little memory.",
+            "How many sessions batches keep after their clients have left. Beyond it, the program that has "
+                + "left the most loses its oldest finished ones. "
+                + "Default: \(Limits.leftSessionsMax), or fewer with little memory.",
             valueName: "n"))
     var resultsSessions: Int?
 

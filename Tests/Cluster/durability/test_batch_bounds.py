@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from pathlib import Path
 
 import cluster_tasks as tasks
@@ -49,6 +51,69 @@ def test_the_oldest_sessions_give_way_and_fetched_ones_first(cluster: Cluster) -
     assert names(client) == ["2", "3", "4"]
     assert [client.attach(name)[0].result(DEADLINE_SECONDS) for name in "234"] == [4, 6, 8]
     assert "--results-sessions" in cluster.log("up")
+
+
+@pytest.mark.parametrize("name", ["web", None])
+def test_a_client_that_fills_the_room_loses_its_own_results(cluster, name):
+    up(cluster, "--results-sessions", "5")
+    reader, server = cluster.client(), cluster.client()
+    for number in range(2):
+        request(reader, f"night {number}", number)
+    for number in range(8):
+        request(server, name, number)
+    assert [reader.attach(f"night {number}")[0].result(DEADLINE_SECONDS) for number in range(2)] == [0, 2]
+    assert sum(batch.sessions for batch in reader.batches()) == 5
+
+
+def test_a_program_with_a_process_for_each_request_loses_its_own_results(cluster, tmp_path):
+    up(cluster, "--results-sessions", "2")
+    reader, script = cluster.client(), tmp_path / "handle.py"
+    script.write_text(
+        "import isthmus, sys\n"
+        "with isthmus.Client(sys.argv[1]) as client, client.detached(sys.argv[2]) as batch:\n"
+        "    batch.submit(abs, -1)\n"
+    )
+    request(reader, "night")
+    for name in "abc":
+        subprocess.run([sys.executable, script, reader.address, name], check=True, timeout=DEADLINE_SECONDS)
+        eventually(lambda: settled(reader), "the request has ended")
+    assert names(reader) == ["night", "c"]
+    with pytest.raises(isthmus.UnknownBatch, match="--results-sessions"):
+        reader.attach("a")
+
+
+def test_the_unfinished_sessions_of_a_program_neither_displace_nor_refuse_another(cluster, tmp_path):
+    up(cluster, "--results-sessions", "3")
+    server, gate, script = cluster.client(), tmp_path / "gate", tmp_path / "night.py"
+    script.write_text(
+        "import isthmus, sys\n"
+        "with isthmus.Client(sys.argv[1]) as client, client.detached('night') as batch:\n"
+        "    batch.put(7)\n"
+    )
+    for _ in range(3):
+        with server.detached("web") as batch:
+            batch.submit(tasks.wait_for_file, str(gate), 1)
+    eventually(lambda: not server.batches()[0].connected, "the clients have left")
+    subprocess.run([sys.executable, script, server.address], check=True, timeout=DEADLINE_SECONDS)
+    with pytest.raises(isthmus.ClusterError, match="--results-sessions"), server.detached("web") as batch:
+        batch.submit(tasks.double, 2)
+    gate.touch()
+    eventually(lambda: settled(server), "the tasks end")
+    assert server.attach("night")[0].result(DEADLINE_SECONDS) == 7
+
+
+def test_a_result_that_has_given_way_keeps_its_place_as_an_error(cluster):
+    up(cluster, "--results-sessions", "2")
+    client = cluster.client()
+    for number in range(3):
+        request(client, "web", number)
+    lost, *kept = client.attach("web")
+    with pytest.raises(isthmus.TaskLost, match="--results-sessions"):
+        lost.result(DEADLINE_SECONDS)
+    assert [future.result(DEADLINE_SECONDS) for future in kept] == [2, 4]
+    client.forget("web")
+    request(client, "web")
+    assert len(client.attach("web")) == 1
 
 
 def test_sessions_with_unfinished_tasks_do_not_give_way(cluster: Cluster) -> None:

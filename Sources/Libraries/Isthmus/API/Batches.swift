@@ -101,6 +101,7 @@ extension Client {
         settings.discardsResults = discardResults
         settings.name = try Self.checked(name ?? "batch-\(SessionID(randomUInt64()))")
         settings.purpose = .detached
+        settings.origin = lease.session.id
         return try await Client(settings, cluster: nil, owner: control.isEmpty ? nil : self)
     }
 
@@ -163,7 +164,8 @@ extension Client {
         guard !sessions.isEmpty else {
             throw IsthmusError.invalidOptions(
                 "the scheduler keeps no batch \"\(name)\". It may have been forgotten, or dropped after "
-                    + "--results-retention or --results-expiry; `batches()` and `isthmus results` list those "
+                    + "--results-retention or --results-expiry, or because its program has left more "
+                    + "sessions than --results-sessions allows; `batches()` and `isthmus results` list those "
                     + "that it keeps")
         }
         return sessions

@@ -50,6 +50,8 @@ struct ClientSettings: Sendable {
     var purpose = Purpose.program
     /// Only for a detached client.
     var discardsResults = false
+    /// The session of the client that has detached this one.
+    var origin: SessionID?
     var shipment = Shipment()
     var logger: Logger?
 
@@ -111,7 +113,11 @@ struct ClientSettings: Sendable {
             fields.append(Field("lease_ms", .unsigned(UInt64(milliseconds(lease).nanoseconds / 1_000_000))))
         }
         if let durability { fields.append(Field("durability", .string(durability.rawValue), matters: true)) }
-        if hasBatch { fields.append(Field("batch", .string(name))) }
+        if hasBatch {
+            fields.append(Field("batch", .string(name)))
+            fields.append(Field("program", .string(Client.thisExecutable ?? "")))
+        }
+        if let origin { fields.append(Field("origin", .string(origin.description))) }
         if purpose == .detached { fields.append(Field("detached", .flag(true), matters: true)) }
         if purpose != .detached, DebugConsole.isAvailable {
             fields.append(Field(DebugMessage.service, .flag(true)))

@@ -40,7 +40,8 @@ struct Results: AsyncParsableCommand {
             guard let batch = Batch.all(of: sessions).first else {
                 throw CommandFailure(
                     "the scheduler keeps no batch \(OptionChecks.quoted(name)); `isthmus results` lists "
-                        + "those that it keeps")
+                        + "those that it keeps. A batch is dropped after --results-retention or "
+                        + "--results-expiry, or when its program exceeds --results-sessions")
             }
             if forget {
                 _ = try await client.sessions(.forget, name)

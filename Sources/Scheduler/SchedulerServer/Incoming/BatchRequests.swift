@@ -41,11 +41,16 @@ final class BatchRequests: Part {
         // They are counted with the first session of their batch. If that has gone, their own stands for it.
         var counts = Dictionary(ofJobs.map { ($0.batch, $0.sequences.count) }, uniquingKeysWith: +)
         var sessions: [NeutralValue] = []
+        var dropped = droppedSessions(for: request, isKept: !members.isEmpty || !ofJobs.isEmpty)[...]
         for member in members {
+            while let first = dropped.first, first.about.connectedAt <= member.about.connectedAt {
+                sessions.append(describe(dropped.removeFirst()))
+            }
             let name = member.batch?.name ?? ""
             let count = counts.removeValue(forKey: name) ?? 0
             sessions.append(describe(member, as: name, jobTasks: count, withTasks: request.verb == .describe))
         }
+        sessions += dropped.map { describe($0) }
         for (name, owner, _) in ofJobs {
             guard let count = counts.removeValue(forKey: name) else { continue }
             sessions.append(describe(owner, as: name, jobTasks: count, withTasks: request.verb == .describe))
@@ -68,6 +73,7 @@ final class BatchRequests: Part {
                     }
                 }
                 for member in members { self.sessions.close(member) }
+                results.batches.dropped.forget(request.name)
                 let delayed = DelayedAnswer(client: client, request: request.number, value: Self.map(answer))
                 return answers.append(delayed)
             }
@@ -86,6 +92,27 @@ final class BatchRequests: Part {
             guard answer.client.transport != nil else { continue }
             answer.client.link.write(.batchReport, answer.request, answer.value)
         }
+    }
+
+    /// Oldest first. The reader of a batch that is gone altogether gets an error for that instead.
+    private func droppedSessions(for request: BatchRequest, isKept: Bool) -> [DroppedSessions.Session] {
+        guard request.verb == .describe else { return [] }
+        if !isKept { results.batches.dropped.forget(request.name) }
+        let retention = configuration.resultsRetention
+        let found = results.batches.dropped.report(of: request.name, now: now, retention: retention)
+        return found.sorted { $0.about.connectedAt < $1.about.connectedAt }
+    }
+
+    /// A task that attaches to one of its tasks ends as lost.
+    private func describe(_ session: DroppedSessions.Session) -> NeutralValue {
+        let opened = (session.about.connectedAt + configuration.clockOrigin).nanoseconds / 1_000
+        let count = Int64(session.runs.reduce(0) { $0 + $1.count })
+        return Self.map([
+            ("name", .string(session.batch)), ("session", .unsigned(session.about.session.rawValue)),
+            ("user", .string(session.user)), ("host", .string(session.about.host)), ("opened", .int(opened)),
+            ("connected", .bool(false)), ("unfinished", .int(0)), ("finished", .int(count)),
+            ("unfetched", .int(0)), ("bytes", .int(0)), ("tasks", Self.list(session.runs)),
+        ])
     }
 
     private func describe(_ client: ClientPeer, as name: String, jobTasks: Int, withTasks: Bool)
@@ -110,9 +137,12 @@ final class BatchRequests: Part {
             ("bytes", .int(ended.reduce(0) { $0 + Int64(results.batches.resultBytes(of: $1)) })),
         ]
         guard withTasks else { return Self.map(pairs) }
-        let runs = kept.map { tasks[$0].id.sequence }.runs
-        pairs.append(("tasks", .array(runs.map { .array([.int(Int64($0.first)), .int(Int64($0.count))]) })))
+        pairs.append(("tasks", Self.list(kept.map { tasks[$0].id.sequence }.runs)))
         return Self.map(pairs)
+    }
+
+    private static func list(_ runs: [(first: UInt64, count: UInt64)]) -> NeutralValue {
+        .array(runs.map { .array([.int(Int64($0.first)), .int(Int64($0.count))]) })
     }
 
     private static func map(_ pairs: [(String, NeutralValue)]) -> NeutralValue {

@@ -175,7 +175,8 @@ final class BatchReaders: Part {
     private func finishWithoutOriginal(_ task: TaskHandle, _ original: TaskID) {
         let detail =
             "no batch keeps the task \(original): its batch was dropped, or its result was kept for all of "
-            + "--results-retention or --results-expiry, or other results needed its room"
+            + "--results-retention or --results-expiry, or other results needed its room (--results-max), "
+            + "or its program has left more sessions than --results-sessions allows"
         lose(task, .sessionClosed, detail)
     }
 

@@ -114,6 +114,7 @@ final class BatchResults: Part {
     private var unwanted = LazyQueue<TaskHandle>()
     /// Sessions without a client whose last task may have ended, been fetched, or gone.
     private var changed: [ClientPeer] = []
+    let dropped = DroppedSessions()
 
     init(_ basics: Basics, ledger: TaskLedger) {
         tables = basics.tables

@@ -105,7 +105,7 @@ final class Joining: Part {
         }
         try checkUnknown(hello)
         let isDurable = try isDurable(hello)
-        try checkRoom(forBatch: Batch(hello, isDurable: isDurable) != nil)
+        try checkRoom(for: hello, isBatch: Batch(hello, isDurable: isDurable) != nil)
         let about = PeerDescription(hello, now: now)
         try checkPython(about)
         guard let link = acceptor.link(transport) else { return }
@@ -141,8 +141,8 @@ final class Joining: Part {
             now: now)
     }
 
-    private func checkRoom(forBatch isBatch: Bool) throws(HelloRefusal) {
-        if isBatch { try left.checkRoomForBatch() }
+    private func checkRoom(for hello: Hello, isBatch: Bool) throws(HelloRefusal) {
+        if isBatch { try left.checkRoomForBatch(hello) }
         guard peers.presentCount < Limits.sessionsMax else {
             throw HelloRefusal(
                 code: .limit, field: "",

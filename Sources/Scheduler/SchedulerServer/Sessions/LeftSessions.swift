@@ -4,7 +4,7 @@
 //          all tasks ended         last result gone, or more than `leftSessionsMax`
 //
 // After a goodbye, a function goes with its last task. A resting session keeps its results and its hello, and
-// workers know nothing of it.
+// workers know nothing of it. Only the sessions of the `Crowd` give way with unread results.
 
 import Logging
 import SchedulerCore
@@ -25,6 +25,8 @@ struct BatchMembership {
     var unreadResults = 0
     /// The last task whose value has been sent to anybody.
     var readUpTo: UInt64 = 0
+    /// Set when its client leaves.
+    var traits = SessionTraits.zero
 }
 
 /// The sessions that can give way, oldest first.
@@ -32,6 +34,11 @@ private struct RestingSessions {
     /// Those without an unread result, which go first.
     var read = LazyQueue<SessionHandle>()
     var all = LazyQueue<SessionHandle>()
+    /// Who fills the room, and those of `all` that belong to them.
+    var crowd = Crowd(among: [])
+    var ofCrowd = LazyQueue<SessionHandle>()
+    /// The number of sessions that were left, came to rest or gave way since the crowd was found.
+    var changes = 0
     /// When the log may say again that unread results have given way.
     var warnsAt = Instant.origin
 }
@@ -71,7 +78,7 @@ final class LeftSessions: Part {
     }
 
     /// Refuses a client of a batch if it would take a place that readers need, or could not be kept.
-    func checkRoomForBatch() throws(HelloRefusal) {
+    func checkRoomForBatch(_ hello: Hello) throws(HelloRefusal) {
         guard peers.presentCount < Limits.sessionsMax - Limits.sessionsBesideBatches else {
             throw HelloRefusal(
                 code: .limit, field: "batch",
@@ -81,6 +88,9 @@ final class LeftSessions: Part {
         guard peers.directory.leftCount >= configuration.leftSessionsMax, nextToGiveWay() == nil else {
             return
         }
+        // Other programs may exceed the limit, up to twice its size, until the crowd's sessions can give way.
+        let hasReserve = peers.directory.leftCount / 2 < configuration.leftSessionsMax
+        if hasReserve, !resting.crowd.containsProgram(of: hello.traits) { return }
         throw HelloRefusal(
             code: .limit, field: "batch",
             message: "batches keep \(peers.directory.leftCount) sessions that are not done; try again when "
@@ -131,6 +141,7 @@ final class LeftSessions: Part {
         let kept = core.tasks(of: client.handle)
         guard kept.allSatisfy({ core.snapshot(of: $0)?.phase == .settled }) else { return }
         client.membership.isResting = true
+        resting.changes += 1
         // A release that has stored a session has promised to keep its results until they are fetched.
         if !client.isOfEarlierRelease { resting.all.append(client.handle) }
         for task in kept { tasks[task].separateOutcome() }
@@ -156,25 +167,50 @@ final class LeftSessions: Part {
             if let client = restingClient(session) { return client }
             _ = resting.read.popFirst()
         }
-        while let session = resting.all.first {
+        if resting.changes > peers.directory.leftCount / Limits.crowdSearchesPerTurnover { findCrowd() }
+        while let session = resting.ofCrowd.first {
             if let client = restingClient(session) { return client }
-            _ = resting.all.popFirst()
+            _ = resting.ofCrowd.popFirst()
         }
         return nil
     }
 
+    /// O(sessions). Those with unfinished tasks count too, because they also take room.
+    private func findCrowd() {
+        let left = peers.allClients().filter(\.hasLeft)
+        let latest = left.max { $0.about.connectedAt < $1.about.connectedAt }
+        let crowd = Crowd(among: left.map(\.membership.traits), latest: latest?.membership.traits)
+        let members = resting.all.swept { session in
+            restingClient(session).map { crowd.contains($0.membership.traits) } ?? false
+        }
+        resting.crowd = crowd
+        resting.ofCrowd = members
+        resting.changes = 0
+    }
+
     private func closeSurplusSessions() {
         while peers.directory.leftCount > configuration.leftSessionsMax, let client = nextToGiveWay() {
-            if client.membership.unreadResults > 0, now >= resting.warnsAt {
-                resting.warnsAt = now + Limits.givingWayWarningInterval
-                logger.warning(
-                    """
-                    the oldest results that nobody has fetched are dropped, because batches keep too many \
-                    sessions; let clients discard results that nobody reads, or raise --results-sessions
-                    """, metadata: ["batch": "\(client.batch?.name ?? "")"])
-            }
+            if client.membership.unreadResults > 0 { noteLoss(of: client) }
+            resting.changes += 1
             departures.close(client, .closed)
         }
+    }
+
+    private func noteLoss(of client: ClientPeer) {
+        let name = client.batch?.name ?? ""
+        let kept = core.tasks(of: client.handle).filter {
+            !core.isReleased($0) && !tasks[$0].result.contains(.attached)
+        }
+        let runs = kept.map { tasks[$0].id.sequence }.runs
+        let user = client.hello.fields["user"]?.string ?? ""
+        results.batches.dropped.add(.init(batch: name, user: user, about: client.about, runs: runs))
+        guard now >= resting.warnsAt else { return }
+        resting.warnsAt = now + Limits.givingWayWarningInterval
+        logger.warning(
+            """
+            batches keep too many sessions, so the program that has left the most loses its oldest unread \
+            results; let it discard results that nobody reads, or raise --results-sessions
+            """, metadata: ["batch": "\(name)", "host": "\(client.about.host)"])
     }
 
     /// Ends the links of clients inside tasks, because their workers or executors have ended.
@@ -259,6 +295,8 @@ final class LeftSessions: Part {
         let wasBatch = client.batch != nil
         peers.directory.remove(client)
         client.presence = .left
+        client.membership.traits = client.hello.traits
+        resting.changes += 1
         if !wasBatch {
             let name = "\(client.about.session)"
             client.batch = Batch(name: name, kind: .abandoned, discardsResults: client.isInsideTask)

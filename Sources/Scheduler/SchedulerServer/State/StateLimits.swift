@@ -22,6 +22,10 @@ extension Limits {
     package static let leftSessionsMax = 100_000
     /// About what such a session takes beside its results.
     static let leftSessionBytes = 4 << 10
+    /// The search for who has left the most sessions is slow, so it runs this often while all are replaced.
+    static let crowdSearchesPerTurnover = 64
+    /// The sessions whose loss readers are told of. Each description of a batch looks at all of them.
+    static let droppedSessionsKeptMax = 4_096
     /// How often the log says that unread results give way. It may happen with each request.
     static let givingWayWarningInterval = Interval.seconds(60)
     /// Smaller values of the inner nodes of a graph stay after its result was read, if there is room.

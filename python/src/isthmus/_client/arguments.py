@@ -140,6 +140,7 @@ def introduction(
         "tickets": is_remote,
         "durability": durability,
         "batch": name,
+        "program": name and _program(),
         "detached": is_detached,
         "parent": parent and not is_detached and f"{parent[0]:016x}-{parent[1]}",
     }
@@ -152,6 +153,12 @@ def introduction(
         "name": name or ("task" if parent else ""),
         "value_bytes": limits.VALUE_BYTES_UNASKED_MAX,
     }
+
+
+def _program() -> str:
+    """The main script, by which the scheduler recognizes the processes of one program."""
+    path = str(getattr(sys.modules.get("__main__"), "__file__", None) or "")
+    return path.encode(errors="replace").decode()
 
 
 def _user() -> str:

@@ -55,6 +55,8 @@ class Settings(NamedTuple):
     renews: bool
     is_detached: bool = False
     discards: bool = False
+    #: The session of the client that has detached this one.
+    origin: str = ""
 
 
 class Connection:
@@ -110,7 +112,8 @@ class Connection:
 
     def detached(self, name: str, *, discards: bool) -> Connection:
         """See `Client.detached`."""
-        settings = self.settings._replace(name=name, is_detached=True, discards=discards)
+        origin = f"{self.submitter.engine.ledger.session:016x}"
+        settings = self.settings._replace(name=name, is_detached=True, discards=discards, origin=origin)
         return Connection(settings, self.shipment.for_new_session(), None, self._folder)
 
     def ship_edits(self) -> Callable[[], None]:
@@ -153,6 +156,8 @@ class Connection:
         hello |= introduction(address, given.name, given.lease, given.durability, given.is_detached)
         if given.discards:
             hello["discard"] = True
+        if given.origin:
+            hello["origin"] = given.origin
         if not given.is_detached and can_debug():
             hello["debugging"] = True
         number = int.from_bytes(os.urandom(8), "little") | 1

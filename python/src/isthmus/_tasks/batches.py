@@ -114,7 +114,8 @@ def _describe(submitter: Submitter, name: str) -> list[dict[str, Any]]:
         return sessions
     raise UnknownBatch(
         f"the scheduler keeps no batch {name!r}. It may have been forgotten, or dropped after "
-        f"--results-retention or --results-expiry. Known batches: {_known(submitter, answer)}"
+        "--results-retention or --results-expiry, or because its program has left more sessions than "
+        f"--results-sessions allows. Known batches: {_known(submitter, answer)}"
     )
 
 
