@@ -101,11 +101,17 @@ enum Persistence {
     private static let names = ["appendonly", "appendfsync", "no-appendfsync-on-rewrite", "maxmemory-policy"]
     static let questions = names.map { command("CONFIG", "GET", $0) }
 
-    /// What can be lost, given the replies to `questions`. Empty if Redis does not allow CONFIG.
+    /// What can be lost, given the replies to `questions`. Settings that Redis hides may be unsafe too.
     static func warnings(_ replies: [Reply]) -> [String] {
         var values: [String: String] = [:]
         for case (let name, .array(let pair)) in zip(names, replies) { values[name] = pair.last?.text }
         var warnings: [String] = []
+        if case .error(let text)? = replies.first, text.hasPrefix("NOPERM") || text.hasPrefix("ERR unknown") {
+            warnings.append(
+                "Redis does not allow CONFIG GET, so it is not known whether it can lose tasks; allow "
+                    + "+config|get, or check that it has appendonly yes, appendfsync always and "
+                    + "maxmemory-policy noeviction")
+        }
         if values["appendonly"] == "no" {
             warnings.append(
                 "Redis has appendonly no: if it restarts, all tasks since its last dump are lost; "

@@ -229,6 +229,7 @@ import Testing
         }
         (redis.location, redis.password) = ("rediss://ann@localhost:PORT?ca=\(files).crt", "hers")
         #expect(try Follower.leader(redis).state.count == 3)
+        #expect(redis.warnings.all.contains { $0.contains("does not allow CONFIG GET") })
     }
 
     private func failure(of redis: RedisServer) throws -> String {
