@@ -70,6 +70,16 @@ def test_a_changed_file_is_a_miss(cluster: Client, tmp_path: Path, reader: str) 
     check(cluster, *call)
 
 
+def test_brackets_in_the_folder_of_a_pattern_are_no_wildcard(cluster: Client, tmp_path: Path) -> None:
+    def unseen(pattern: str) -> bytes:
+        return subprocess.check_output(f"cat '{os.path.dirname(pattern)}'/*.txt", shell=True)
+
+    (tmp_path / "run[1]").mkdir()
+    for text in "1", "22":
+        (tmp_path / "run[1]" / "a.txt").write_text(text)
+        check(cluster, unseen, f"{tmp_path}/run[1]/*.txt")
+
+
 def test_a_commit_of_sqlite_is_a_miss(cluster: Client, tmp_path: Path) -> None:
     def count(name: str) -> Any:
         with contextlib.closing(sqlite3.connect(name)) as reader:

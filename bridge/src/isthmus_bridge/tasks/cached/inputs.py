@@ -129,12 +129,20 @@ def _stamp_of_content(content: bytes) -> Stamp:
 
 def tree(name: str) -> list[tuple[str, tuple[int, ...]]] | None:
     """The size and the times of each file of a folder or a pattern. None if there are too many."""
-    found = _below(name) if os.path.isdir(name) else glob.iglob(name)
+    found = _below(name) if os.path.isdir(name) else _matching(name)
     paths = list(itertools.islice(found, INPUT_FOLDER_ENTRIES_MAX + 1))
     if len(paths) > INPUT_FOLDER_ENTRIES_MAX:
         return None
     files = (path for path in paths if not _NO_DATA.search(path) and os.path.isfile(path))
     return sorted((shipped.portable(path), now[1:]) for path in files if (now := _stamp(path)))
+
+
+def _matching(pattern: str) -> Iterator[str]:
+    """Brackets and question marks before the first star may be wildcards, or part of a name."""
+    start, star, rest = pattern.partition("*")
+    yield from glob.iglob(pattern)
+    if glob.escape(start) != start:
+        yield from glob.iglob(glob.escape(start) + star + rest)
 
 
 def _below(folder: str) -> Iterator[str]:
