@@ -66,10 +66,11 @@ def test_a_coroutine_subscribes(topic):
     assert asyncio.run(main()) == "abc"
 
 
-def test_a_slow_subscriber_is_told_how_many_it_has_missed(topic):
+def test_a_slow_subscriber_is_told_how_many_it_has_missed(topic, caplog):
     # Its credit and the scheduler's log hold 64 of these each.
     with topic.subscribe() as values:
         topic.publish_many(bytes([number]) * (1 << 20) for number in range(140)).result()
         seen = [value[0] for value in itertools.takewhile(lambda value: value[0] < 139, values)]
     assert seen == sorted(set(seen))
     assert 0 < values.missed == 139 - len(seen)
+    assert caplog.text.count("is too slow") == 1

@@ -47,11 +47,21 @@ class _Published(Stream):
             self.calls.demand(self, self.limit)
 
 
+def warn_of_slowness(topic: str) -> None:
+    """Call it when a subscription loses messages for the first time."""
+    _logger.warning(
+        "a subscriber of the topic %r is too slow, and loses the oldest messages; `missed` counts them. "
+        'With subscribe(when_slow="wait"), publishers wait for it instead',
+        topic,
+    )
+
+
 class Subscription(Reading[T]):
     """The values that are published to a topic, for `for` and `async for`; see `Topic.subscribe`."""
 
     _none = _NONE
     _stream: _Published
+    _has_warned = False
 
     def __init__(self, client: Owner, name: str, stream: _Published, timeout: float | None) -> None:
         self._stream = stream
@@ -75,6 +85,9 @@ class Subscription(Reading[T]):
             self._easy -= 1
             if item.__class__ is int:
                 self.missed += item
+                if item and not self._has_warned:
+                    self._has_warned = True
+                    warn_of_slowness(self._name)
                 continue
             try:
                 try:

@@ -12,7 +12,7 @@ from isthmus_bridge.base.released_names import keep_released_names
 
 from ..._tasks.owner import Owner
 from ..confirmation import Confirmation
-from ..topics import Subscription, Topic
+from ..topics import Subscription, Topic, warn_of_slowness
 from . import limits
 from .port import Port
 from .reading import NOTHING, Reader
@@ -29,6 +29,7 @@ class _Values(Reader):
     def __init__(self, port: Port, timeout: float | timedelta | None) -> None:
         super().__init__(port, timeout)
         self.subscription = next(_numbers)
+        self._has_warned = False
         self.missed = 0
 
     def count(self) -> int:
@@ -36,6 +37,9 @@ class _Values(Reader):
 
     def arrived(self, take: Take) -> None:
         self.missed += take.missed
+        if take.missed and not self._has_warned:
+            self._has_warned = True
+            warn_of_slowness(self.port.name)
 
     def convert(self, row: Row, hold: Hold) -> Any:
         value, cause = decode(row.field, row.data, self.port.codec)
