@@ -31,7 +31,7 @@ package final class MetricReporter: Sendable {
         outlets.withLock { outlets in
             guard let outlet = outlets.first(where: { $0.isPreferred }) ?? outlets.last else { return }
             let series = changed.withLock { exchange(&$0, with: []) }
-            for report in MetricUpdate.reports(of: series.compactMap { $0.take() }) { outlet.send(report) }
+            for report in MetricUpdate.reports(of: series.flatMap { $0.take() }) { outlet.send(report) }
         }
     }
 

@@ -19,7 +19,7 @@ extension Limits {
     package static let metricUpdatesPerReportMax = 16
     /// The updates of a larger report are sent one by one.
     static let metricReportBytesMax = 60_000
-    /// Larger values are ignored, so that sums stay within the `Float` of the history.
+    /// Larger values are left out, so that sums stay within the `Float` of the history.
     package static let metricValueMax = 1e24
     /// As often as the monitor samples.
     static let metricReportSeconds = 1.0
@@ -34,6 +34,8 @@ package struct MetricUpdate: Sendable {
     package var value: MetricValue
     /// Whether it is the new value of a gauge. All others are added.
     package var replaces = false
+    /// Whether it only says that a value was left out, such as NaN.
+    package var isUnusable = false
 
     /// The value of a series after this update. The earlier one must have the same kind and buckets.
     package func applied(to earlier: MetricValue?) -> MetricValue {
@@ -67,7 +69,8 @@ extension MetricUpdate {
 
     private var neutral: NeutralValue {
         let labels = key.labels.map { NeutralPair(.string($0.key), .string($0.value)) }
-        let kind = value.kind == .gauge && !replaces ? "change" : value.kind.rawValue
+        let ofValue = value.kind == .gauge && !replaces ? "change" : value.kind.rawValue
+        let kind = isUnusable ? "unusable" : ofValue
         var items: [NeutralValue] = [.string(key.name), .map(labels), .string(kind)]
         guard let histogram = value.histogram else { return .array(items + [.float(value.number)]) }
         items += [.float(histogram.sum), .float(histogram.min), .float(histogram.max)]
@@ -85,9 +88,10 @@ extension MetricUpdate {
         // To Prometheus, an empty label is the same as none, and a series must not occur twice.
         key = MetricKey(name, labels.filter { !$0.value.isEmpty })
         replaces = items[2].string == "gauge"
+        isUnusable = items[2].string == "unusable"
         switch items[2].string {
         case "counter" where number >= 0: value = .counter(number)
-        case "gauge", "change": value = .gauge(number)
+        case "gauge", "change", "unusable": value = .gauge(number)
         case "histogram" where items.count >= 8:
             guard let min = Self.number(items[4]), let max = Self.number(items[5]),
                 let bounds = try? items[6].decoded(as: [Double].self),

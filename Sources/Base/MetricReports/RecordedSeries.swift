@@ -6,7 +6,8 @@ internal import TaskModel
 /// What this process has recorded for one series since the last report.
 final class RecordedSeries: Sendable {
     private struct News {
-        var isNoted = false
+        var hasValue = false
+        var hasUnusableValue = false
         var replaces = false
         var number = 0.0
         var histogram: Histogram
@@ -23,9 +24,16 @@ final class RecordedSeries: Sendable {
         news = Mutex(empty)
     }
 
-    func take() -> MetricUpdate? {
+    func take() -> [MetricUpdate] {
         let taken = news.withLock { exchange(&$0, with: empty) }
-        guard taken.isNoted else { return nil }
+        var updates = taken.hasValue ? [update(of: taken)] : []
+        if taken.hasUnusableValue {
+            updates.append(MetricUpdate(key: key, value: .gauge(0), isUnusable: true))
+        }
+        return updates
+    }
+
+    private func update(of taken: News) -> MetricUpdate {
         switch kind {
         case .counter: return MetricUpdate(key: key, value: .counter(taken.number))
         case .gauge: return MetricUpdate(key: key, value: .gauge(taken.number), replaces: taken.replaces)
@@ -34,8 +42,14 @@ final class RecordedSeries: Sendable {
     }
 
     private func note(_ value: Double, replaces: Bool = false) {
-        guard abs(value) <= Limits.metricValueMax, kind != .counter || value >= 0 else { return }
-        let wasNoted = news.withLock { news in
+        // Any other value would spoil the totals for good, so the scheduler only warns of it.
+        let isUsable = abs(value) <= Limits.metricValueMax && (kind != .counter || value >= 0)
+        let wasNoted = news.withLock { news -> Bool in
+            let wasNoted = news.hasValue || news.hasUnusableValue
+            guard isUsable else {
+                news.hasUnusableValue = true
+                return wasNoted
+            }
             if kind == .histogram {
                 news.histogram.record(value)
             } else if replaces {
@@ -43,7 +57,8 @@ final class RecordedSeries: Sendable {
             } else {
                 news.number += value
             }
-            return exchange(&news.isNoted, with: true)
+            news.hasValue = true
+            return wasNoted
         }
         if !wasNoted { MetricReporter.shared.note(self) }
     }

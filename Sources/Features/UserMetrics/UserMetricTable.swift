@@ -70,6 +70,12 @@ struct UserMetricTable {
     /// Makes sure that the update has a family that it fits into, or says why it is dropped.
     private mutating func admit(_ update: MetricUpdate, now: Instant) -> (MetricProblem.Reason, String)? {
         let (name, kind, bounds) = (update.key.name, update.value.kind, update.value.histogram?.bounds)
+        if update.isUnusable {
+            return (
+                .invalid,
+                "a value was NaN, infinite, too large, or negative for a counter; the others count"
+            )
+        }
         // A process that is at the limit reports further metrics without their names.
         let isBeyondLimit = name.isEmpty && update.key.labels == MetricUpdate.overflowLabels
         if isBeyondLimit || (families[name] == nil && families.count >= Limits.userMetricNamesMax) {

@@ -1,6 +1,7 @@
 """Metrics that tasks and clients record, on their way to the scheduler."""
 
 import math
+import multiprocessing
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -94,6 +95,28 @@ def test_programs_report_when_they_end_and_a_fork_repeats_nothing(cluster):
     subprocess.run([FUNCTIONS, "record-metrics", cluster.address], check=True, timeout=60)
     assert total(cluster, "steps_total") == 111 + 4_001
     reaches(cluster, 1, "isthmus_function_tasks_total", function="map(math:sqrt)", result="failed")
+
+
+def test_a_value_that_is_left_out_is_logged_with_its_metric(cluster, client):
+    client.submit(swift("recordLoss"), math.nan).result(60)
+    client.submit(lambda: metrics.gauge("python_loss").set(math.inf)).result(60)
+
+    def warnings():
+        return "".join(line for line in cluster.log("scheduler").splitlines() if "a value was NaN" in line)
+
+    eventually(lambda: "swift_loss" in warnings() and "python_loss" in warnings(), "the scheduler warns")
+
+
+@pytest.mark.parametrize("method", ["fork", "spawn"])
+def test_a_child_process_of_a_task_says_that_its_metrics_are_lost(client, method):
+    def work():
+        rows = metrics.counter("rows_total")
+        rows.add()
+        child = multiprocessing.get_context(method).Process(target=rows.add)
+        child.start()
+        child.join()
+
+    assert client.submit(work).output.stderr.count("Its metrics are lost") == 1
 
 
 def test_series_beyond_the_limit_are_counted_together(cluster, client):

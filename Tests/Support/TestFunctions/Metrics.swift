@@ -12,6 +12,10 @@ func registerMetricFunctions(in registry: inout TaskRegistry) {
         Meter(label: "balance").decrement(by: 2.0)
         return rows
     }
+    registry.register("recordLoss") { (loss: Double) async -> Bool in
+        Recorder(label: "swift_loss").record(loss)
+        return true
+    }
     registry.register("countEach") { (name: String, label: String, count: Int) async -> Int in
         for value in 0..<count { Counter(label: name, dimensions: [(label, "\(value)")]).increment() }
         return count

@@ -26,15 +26,22 @@ def updates():
     return [update for report in instruments.reporter.take() for update in neutral.unpack(report)]
 
 
-def test_a_bound_belongs_to_its_bucket_and_values_that_are_not_finite_are_ignored():
+def test_a_bound_belongs_to_its_bucket_and_values_that_are_not_finite_are_only_reported():
     rows = metrics.histogram("rows", {"shard": 1}, buckets=[1, 10, math.inf])
     for value in [-1, 1, 2, 10, 11, math.nan, math.inf] * 300:
         rows.record(value)
-    ((*update, values, counts),) = updates()
+    (*update, values, counts), unusable = updates()
+    assert unusable == ["rows", {"shard": "1"}, "unusable", 0]
     assert update == ["rows", {"shard": "1"}, "histogram", 6_900, -1, 11, [1, 10], [600, 600, 300]]
     assert sum(value * count for value, count in zip(values, counts, strict=True)) == 6_900
     assert updates() == []
     assert pickle.loads(pickle.dumps(rows)) is rows
+
+
+def test_each_instrument_reports_a_value_that_it_leaves_out():
+    for record in (metrics.counter("a").add, metrics.gauge("a").set, metrics.gauge("a").add):
+        record(math.nan)
+        assert updates() == [["a", {}, "unusable", 0]]
 
 
 def test_a_gauge_reports_a_change_unless_it_was_set():

@@ -39,6 +39,8 @@ __all__ = ["Order", "Packed", "Result", "failure", "order", "run", "run_bytes", 
 Packed = tuple[bytes, list[Any]]
 """A pickle and its large buffers, which engines transfer without a copy if possible."""
 
+reporter.is_polled = True
+
 
 class Head(NamedTuple):
     """Properties shared by all calls of a group."""

@@ -48,6 +48,18 @@ class Instrument:
         self._lock = threading.RLock()
         #: The kind and the numbers of the next update.
         self._total: list[Any] = []
+        self._has_unusable_value = False
+
+    def _note_unusable_value(self) -> None:
+        """NaN, infinity and huge numbers would spoil the totals for good, so the scheduler only warns."""
+        if not self._has_unusable_value:
+            self._has_unusable_value = True
+            reporter.changed.append(self._take_unusable_value)
+            reporter.flush_soon()
+
+    def _take_unusable_value(self) -> list[Any]:
+        self._has_unusable_value = False
+        return [self._name, dict(self._labels), "unusable", 0.0]
 
     def _fold(self, values: list[Any]) -> None:
         """Add at least one value to `_total`."""
@@ -97,6 +109,8 @@ class Counter(Instrument):
             raise ValueError(
                 f"a counter only grows, so {amount} cannot be added to {self._name}: use a gauge"
             )
+        else:
+            self._note_unusable_value()
 
     def _fold(self, values: list[float]) -> None:
         self._total = ["counter", sum(values + self._total[1:])]
@@ -112,6 +126,8 @@ class Gauge(Instrument):
             self._pending.append(value)
             if len(self._pending) > self._room:
                 self._tend()
+        else:
+            self._note_unusable_value()
 
     def add(self, amount: float = 1.0) -> None:
         """Change the number. The changes of all processes add up."""
@@ -120,6 +136,8 @@ class Gauge(Instrument):
             self._pending.append((amount,))
             if len(self._pending) > self._room:
                 self._tend()
+        else:
+            self._note_unusable_value()
 
     def _fold(self, values: list[float | tuple[float]]) -> None:
         kind, number = self._total or ("change", 0.0)
@@ -141,6 +159,8 @@ class Histogram(Instrument):
             self._pending.append(value)
             if len(self._pending) > self._room:
                 self._tend()
+        else:
+            self._note_unusable_value()
 
     def _fold(self, values: list[float]) -> None:
         bounds = list(self._bounds)

@@ -24,11 +24,18 @@ __all__ = ["REPORT_PART", "Reporter", "reporter"]
 REPORT_PART: Final = 255
 """The kind of part in which a report leaves an engine. It never reaches the scheduler as a part."""
 
+_NO_OUTLET: Final = (
+    b"isthmus: this process was started by a task, and has recorded a metric. Its metrics are lost unless it "
+    b"opens a client: record them in the task, or use `with isthmus.Client(address)` here\n"
+)
+
 
 class Reporter:
     """Knows the instruments that have news. It has a thread only while a report is due."""
 
     def __init__(self) -> None:
+        self.is_polled = False
+        """Whether this process needs no outlet, because its reports leave with the results of calls."""
         self.reset()
 
     def reset(self) -> None:
@@ -37,6 +44,7 @@ class Reporter:
         """Each takes the update of one instrument."""
         self._outlets: list[Callable[[bytes], None]] = []
         self._is_due = False
+        self._has_warned = False
         self._sending = threading.RLock()
 
     def open(self, outlet: Callable[[bytes], None]) -> None:
@@ -54,7 +62,10 @@ class Reporter:
 
     def flush_soon(self) -> None:
         """Make sure that a report follows. Threads that race here only cause an additional one."""
-        if self._is_due or not self._outlets or not self.changed:
+        if self._is_due or not self.changed:
+            return
+        if not self._outlets:
+            self._warn_in_child_of_task()
             return
         timer = threading.Timer(METRIC_REPORT_SECONDS, self._tick)
         timer.name, timer.daemon = "isthmus metrics", True
@@ -66,6 +77,15 @@ class Reporter:
             except BaseException:
                 self._is_due = False
                 raise
+
+    def _warn_in_child_of_task(self) -> None:
+        """Such a process often ends without exit handlers, so the warning cannot wait for its end."""
+        if self._has_warned or self.is_polled or "ISTHMUS_EXECUTOR_LIFE" not in os.environ:
+            return
+        self._has_warned = True
+        # Log records of a forked child stay in its memory. The process may have closed the descriptor.
+        with contextlib.suppress(OSError):
+            os.write(2, _NO_OUTLET)
 
     def _tick(self) -> None:
         self._is_due = False
