@@ -6,6 +6,7 @@ import contextlib
 import os
 import subprocess
 import sys
+import threading
 import time
 from fractions import Fraction
 
@@ -185,6 +186,18 @@ def test_context_is_no_part_of_a_cached_key(client, receiver, function, tmp_path
         with receiver.request():
             future = client.options(cache=str(tmp_path)).submit(function, "a b")
             assert (future.result(SECONDS), future.outcome.detail == "cached") == (["a", "b"], is_hit)
+
+
+def test_a_cached_call_warns_once_of_context_beyond_a_trace(client, receiver, tmp_path, caplog, monkeypatch):
+    monkeypatch.setattr("isthmus_bridge.tasks.hooks._has_warned_of_key", threading.Event())
+    cached = client.options(cache=str(tmp_path))
+    with receiver.request():
+        cached.submit(abs, -1).result(SECONDS)
+    assert "cached call" not in caplog.text
+    for tenant in ("north", "south"):
+        hooks.add(Fixed(tenant))
+        cached.submit(abs, -1).result(SECONDS)
+    assert caplog.text.count("cached call (fixed)") == 1
 
 
 def test_definitions_and_options_do_not_grow(client):

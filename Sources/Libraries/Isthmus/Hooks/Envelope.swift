@@ -1,4 +1,6 @@
 import FoundationEssentials
+import Logging
+import Synchronization
 import TaskModel
 import Wire
 
@@ -22,15 +24,37 @@ struct Envelope: Codable, Sendable {
     /// A served queue puts this before a message.
     private static let listOfOne: UInt8 = 0x91
 
+    /// These only identify a trace, so no result depends on them.
+    private static let traceHeaders: Set<String> = ["traceparent", "tracestate"]
+    private static let hasWarnedOfKey = Atomic(false)
+
     /// The bytes for a task that is submitted now. A command has no hooks.
     static func current(for function: TaskFunction, _ options: TaskOptions) throws -> [UInt8] {
         function.kind == .command ? [] : try current(name: options.name, queue: nil)
     }
 
-    /// Empty if the hooks have nothing to send.
-    static func current(name: String?, queue: String?) throws -> [UInt8] {
+    /// Call this for a cached call. Once per process, it names the headers that its key leaves out.
+    static func warnIfNotInKey(_ logger: Logger) {
+        guard !hasWarnedOfKey.load(ordering: .relaxed) else { return }
+        let names = currentHeaders().keys.filter { !traceHeaders.contains($0) }.sorted()
+        guard !names.isEmpty, !hasWarnedOfKey.exchange(true, ordering: .relaxed) else { return }
+        logger.warning(
+            """
+            the context of a cached call (\(names.joined(separator: ", "))) is not part of its key, so calls \
+            with another context get the same result. If the result depends on the context, pass that as an \
+            argument
+            """)
+    }
+
+    private static func currentHeaders() -> [String: String] {
         var headers: [String: String] = [:]
         for hook in TaskHooks.all { hook.inject(into: &headers) }
+        return headers
+    }
+
+    /// Empty if the hooks have nothing to send.
+    static func current(name: String?, queue: String?) throws -> [UInt8] {
+        let headers = currentHeaders()
         if headers.isEmpty { return [] }
         let envelope = Envelope(
             headers: headers, name: name, queue: queue, sent: Date().timeIntervalSince1970)

@@ -25,6 +25,21 @@ import Testing
         func log(event: LogEvent) { events.all.withLock { $0.append(event) } }
     }
 
+    /// Hooks belong to the whole process, so this one adds nothing to the tasks of other tests.
+    private struct Tenants: TaskHook {
+        @TaskLocal static var name: String?
+
+        func inject(into headers: inout [String: String]) {
+            if let name = Self.name { headers["tenant"] = name }
+        }
+
+        nonisolated(nonsending) func around<Value: Sendable>(
+            _ arrival: Arrival, _ body: nonisolated(nonsending) () async throws -> Value
+        ) async throws -> Value {
+            try await body()
+        }
+    }
+
     private static let source = """
         import logging, os, time
         log = logging.getLogger("shop")
@@ -119,6 +134,22 @@ import Testing
         #expect(try await own.outcome.error != nil)
         try Data().write(to: URL(filePath: gate.path))
         #expect(try await kept.value == (isByTask ? 7 : -7))
+    }
+
+    @Test func `A cached call with the context of a request warns once`() async throws {
+        let events = Events()
+        let client = try await Client.makeEmbedded(
+            slots: 1, python: Build.python, binary: Build.binary,
+            logger: Logger(label: "test") { _ in Recorder(events: events) })
+        TaskHooks.add(Tenants())
+        defer { TaskHooks.remove(Tenants.self) }
+        let cached = TaskFunction.swift("add1").cached()
+        for name in ["north", "south"] {
+            try await Tenants.$name.withValue(name) { _ = try await client.submit(cached, 1, as: Int.self) }
+        }
+        let messages = events.all.withLock { $0.map(\.message.description) }
+        #expect(messages.count { $0.contains("cached call (tenant)") } == 1)
+        await client.close()
     }
 
     @Test func `A Swift function calls the Python that its client has shipped`() async throws {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import logging
 import os
 import pkgutil
 import threading
@@ -19,9 +20,21 @@ from isthmus_bridge.values import envelopes
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
-__all__ = ["Arrival", "Hook", "add", "around", "envelope", "name_of", "pinned", "remove"]
+__all__ = [
+    "Arrival",
+    "Hook",
+    "add",
+    "around",
+    "envelope",
+    "name_of",
+    "pinned",
+    "remove",
+    "warn_if_not_in_key",
+]
 
 VARIABLE: Final = "ISTHMUS_HOOKS"
+#: These only identify a trace, so no result depends on them.
+_TRACE_HEADERS: Final = frozenset({"traceparent", "tracestate"})
 
 
 @dataclass(frozen=True)
@@ -54,6 +67,7 @@ class Hook(Protocol):
 
 _lock = threading.RLock()
 _called: set[str] = set()
+_has_warned_of_key = threading.Event()
 _pinned: ContextVar[dict[str, str] | None] = ContextVar("isthmus_headers", default=None)
 
 
@@ -100,6 +114,21 @@ def envelope(name: str | None = None, queue: str | None = None) -> bytes:
     if not headers:
         return b""
     return envelopes.pack({"headers": headers, "name": name, "queue": queue, "sent": time.time()})
+
+
+def warn_if_not_in_key() -> None:
+    """Call this for a cached call. Once per process, it names the headers that its key leaves out."""
+    if _has_warned_of_key.is_set():
+        return
+    headers = _pinned.get()
+    names = (_headers() if headers is None else headers).keys() - _TRACE_HEADERS
+    if names:
+        _has_warned_of_key.set()
+        logging.getLogger("isthmus").warning(
+            "the context of a cached call (%s) is not part of its key, so calls with another context get the "
+            "same result. If the result depends on the context, pass that as an argument",
+            ", ".join(sorted(names)),
+        )
 
 
 def pinned() -> Callable[[], contextlib.AbstractContextManager[None]]:

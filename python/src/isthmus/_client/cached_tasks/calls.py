@@ -10,6 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from isthmus_bridge.base.client_features import hooks
 from isthmus_bridge.pickles import by_value, mapped
 from isthmus_bridge.runtime.files.names import is_url
 from isthmus_bridge.tasks import graphs
@@ -91,6 +92,10 @@ class CachedCalls:
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Like `Submitter.submit`."""
+        if hooks:
+            from isthmus_bridge.tasks.hooks import warn_if_not_in_key
+
+            warn_if_not_in_key()
         if type(function) is SwiftFunction:
             return self._submitter.submit(function, args, kwargs, options)
         if self._registered != registered:
