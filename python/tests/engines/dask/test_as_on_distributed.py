@@ -26,7 +26,7 @@ import xarray as xr
 
 import isthmus
 from isthmus import Client
-from isthmus._engines.dask.settings import pickled
+from isthmus._engines.dask.settings import pickled, warn_of_missing
 from isthmus_bridge.engines.dask import settings as dask_settings
 
 LIBRARIES = (
@@ -190,6 +190,13 @@ def test_tasks_of_one_process_may_end_in_any_order(caplog: pytest.LogCaptureFixt
 def test_a_setting_that_cannot_be_sent_is_named(cluster: Client) -> None:
     with dask.config.set(own=threading.Lock()), pytest.warns(RuntimeWarning, match="setting own"):
         assert dask.delayed(abs)(-1).compute(scheduler=cluster) == 1
+
+
+def test_a_node_that_gets_no_settings_is_named(cluster: Client, caplog: pytest.LogCaptureFixture) -> None:
+    warn_of_missing.cache_clear()
+    with dask.config.set({SIZE: "1MiB"}):
+        assert cluster.get({"a": (isthmus.task(lambda x: -x), 1)}, "a") == -1
+    assert "@isthmus.task does not get" in caplog.text
 
 
 def test_an_embedded_cluster_inherits_the_settings() -> None:

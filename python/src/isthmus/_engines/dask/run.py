@@ -37,6 +37,7 @@ from .constants import Constants
 from .graph import Graph, Invocation
 from .nodes import Nodes
 from .parts import Part, as_futures, persist_caller, warn_if_large
+from .settings import warn_of_missing
 from .source import Source
 
 #: Values of these types are copied into each task that uses them, because that costs less than another task.
@@ -205,6 +206,7 @@ class Run:
             # The key of a cached task depends on what is its function and what is an argument.
             function = function if self._options.cache or is_foreign else constants.replaced(function)
         if is_foreign:
+            self._warn_of_settings("a graph node whose function is an object of Ray or Celery")
             function, given = resolved(self._engine, function, options.given)
             calls = submitter.cached() if given.uses_cache() else submitter
             future = calls.submit(function, args, kwargs, submitter.options(given))
@@ -212,6 +214,7 @@ class Run:
             options = named(node.function, options)
             future = self._submit_listing(evaluate, (Call(function, args, kwargs),), self._settings, options)
         elif isinstance(function, TaskFunction):
+            self._warn_of_settings("a graph node whose function has @isthmus.task")
             future = submitter.submit_task(function, args, kwargs, options)
         else:
             kwargs = kwargs if isinstance(function, SwiftFunction) else kwargs | self._settings
@@ -226,6 +229,10 @@ class Run:
             return future
         self._tasks.append(future.sequence)
         return future
+
+    def _warn_of_settings(self, node: str) -> None:
+        if self._settings:
+            warn_of_missing(node)
 
     def _apart(self, node: Invocation, key: object) -> Invocation:
         """Submit nested calls first, where the callable of an engine would have no task of its own."""

@@ -10,6 +10,7 @@ import contextlib
 import copy
 import functools
 import json
+import logging
 import pickle
 import sys
 from collections.abc import Iterator, Mapping
@@ -49,13 +50,26 @@ def with_settings(node: Any, settings: bytes) -> Any:
     """A node of a graph that goes to Dask whole."""
     dask = DASK.task_spec
     # Dask must still recognise its special tasks, and those that it runs in its event loop.
-    if not settings or type(node) is not dask.Task or node.is_coro:
+    if not settings or type(node) is not dask.Task:
+        return node
+    if node.is_coro:
+        warn_of_missing("a coroutine in a graph that goes to Dask as a whole")
         return node
     made, inputs = copy.copy(node), list(node.dependencies)
     name = "isthmus_bridge.runtime.dask_settings:run_node"
     made.func, made.kwargs = by_name(), {}
     made.args = name, settings, (node, inputs), *map(dask.Alias, inputs)
     return made
+
+
+@functools.cache
+def warn_of_missing(node: str) -> None:
+    """Logs once for each kind of node. Most functions read no setting, so this must not fail a program."""
+    logging.getLogger("isthmus").warning(
+        "%s does not get what the program has set with dask.config.set: pass the settings that it needs as "
+        "arguments",
+        node,
+    )
 
 
 def inherited(environment: dict[str, str]) -> dict[str, str]:
