@@ -11,10 +11,12 @@ from kit.lab import connect, pause
 
 pytestmark = pytest.mark.needs("ipv6")
 
-#: Only `localhost` is in the certificate of the control API.
+#: Only `localhost` is in the certificate of the control API. `six` is not ::1, for which glibc would
+#: also answer 127.0.0.1.
 HOSTS = """
 127.0.0.1 both localhost
-::1 both localhost six many
+::1 both localhost many
+fd00::6 six
 127.0.0.2 many
 127.0.0.3 many
 """
@@ -23,6 +25,7 @@ HOSTS = """
 @pytest.fixture
 def head(lab):
     machine = lab["head"]
+    subprocess.run([*machine.host.prefix, "ip", "addr", "add", "fd00::6/128", "dev", "lo"], check=True)
     machine.hosts_file.write_text(HOSTS)
     machine.environment["RESOLV_MULTI"] = "on"
     return machine
