@@ -40,8 +40,9 @@ def test_results_show_what_has_ended_and_wait_only_on_request(cluster: Cluster, 
     assert cluster.listing("results")["batches"][0]["unfetched"] == 0
 
     (tmp_path / "gate").touch()
-    lines = cluster.verb("results", "night", "--wait").stdout.splitlines()
-    assert lines[4].split() == [running["task"], "value", '"opened"']
+    done = cluster.verb("results", "night", "--wait")
+    assert done.stdout.splitlines()[4].split() == [running["task"], "value", '"opened"']
+    assert "--results-retention" in done.stderr
 
     cluster.kill("worker")
     cluster.wait_until_gone("worker")

@@ -3,6 +3,7 @@ internal import FoundationEssentials
 internal import Inspection
 internal import Isthmus
 internal import LocalCluster
+internal import Posix
 internal import Wire
 
 /// `isthmus results`
@@ -49,6 +50,11 @@ struct Results: AsyncParsableCommand {
             }
             let reader = ResultReader(client: client, waits: wait, fetchesLargeValues: json)
             try show(try await reader.results(of: sessions, finished: batch.finished), of: name)
+            guard !json, batch.unfetched > 0 || (wait && batch.unfinished > 0) else { return }
+            let note =
+                "Results that were shown now count as fetched, so the scheduler drops them after its "
+                + "--results-retention. To keep them, save the output of --json.\n"
+            try Screen.show(Array(note.utf8), on: .error)
         }
     }
 
