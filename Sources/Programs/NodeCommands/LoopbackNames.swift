@@ -39,8 +39,7 @@ package enum LoopbackNames {
         let plain: Set<Substring> = ["localhost", "localhost4", "localhost6", "loopback"]
         guard host != "*", !host.contains(":"), addressFamily(of: host) == nil,
             plain.isDisjoint(with: host.lowercased().split { ".-".contains($0) }),
-            let number = Machine.address(of: host) ?? InternetHost.resolve(host).first.map(InternetHost.text),
-            number.hasPrefix("127.") || number == "::1"
+            let number = Machine.address(of: host), number.hasPrefix("127.")
         else { return nil }
         return number
     }
