@@ -15,6 +15,11 @@ struct Point: Codable, Sendable {
     var y: Double
 }
 
+struct Trained: Codable, Sendable {
+    var path: String?
+    var url: URL?
+}
+
 var registry = TaskRegistry()
 registry.register("answer") { 42 }
 registry.register("tokenize") { (text: String) -> [String] in text.split(separator: " ").map(String.init) }
@@ -99,6 +104,15 @@ registry.register("drawSlowly") { (name: String) async throws -> Int in
     try await client.event("\(name) began").set()
     try await client.event("\(name) may end").wait()
     return Int.random(in: 0...Int.max)
+}
+// Writes the rate to the file `model` in a folder, and returns what leads there in the given way.
+registry.register("train") {
+    (rate: Double, way: String, reversedFolder: String) throws -> [String: Trained] in
+    let folder = String(reversedFolder.reversed())
+    let file = URL(filePath: "model", relativeTo: URL(filePath: folder, directoryHint: .isDirectory))
+    try Data("\(rate)".utf8).write(to: file)
+    let ways = ["text": Trained(path: file.path), "URL": Trained(url: file), "folder": Trained(path: folder)]
+    return ways.filter { $0.key == way }
 }
 registerServiceFunctions(in: &registry)
 registerStreams(&registry)

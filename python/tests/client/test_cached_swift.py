@@ -1,5 +1,6 @@
 """The option `cache` for Swift functions. `draw` gives another value each time that it runs."""
 
+import base64
 import shutil
 
 import pytest
@@ -47,6 +48,46 @@ def test_map_stores_each_element_and_no_error(cached):
     with pytest.raises(Exception, match="4 is even"):
         next(odd)
     assert cached.clear_cached(isthmus.swift("odd")) == 2
+
+
+@pytest.mark.parametrize("way", ["text", "URL", "folder"])
+def test_a_call_runs_again_if_its_file_has_changed_or_gone(cached, tmp_path, way):
+    def trained(rate):
+        # Reversed, the argument names no folder, so only the result leads to the file.
+        future = cached.submit(isthmus.swift("train"), rate, way, str(model.parent)[::-1])
+        future.result()
+        return future.outcome.detail, float(model.read_text())
+
+    model = tmp_path / "out" / "model"
+    model.parent.mkdir()
+    assert list(map(trained, [0.1, 0.5, 0.1, 0.1])) == [("", 0.1), ("", 0.5), ("", 0.1), ("cached", 0.1)]
+    model.unlink()
+    assert trained(0.1) == ("", 0.1)
+
+
+def test_a_file_among_the_arguments_is_an_input(cached, tmp_path):
+    def detail():
+        future = cached.submit(draw, {str(tmp_path / "data"): 1})
+        future.result()
+        return future.outcome.detail
+
+    assert [detail(), detail()] == ["", "cached"]
+    for content in "12":
+        (tmp_path / "data").write_text(content)
+        assert [detail(), detail()] == ["", "cached"]
+
+
+def test_a_result_of_version_2_is_read(client, tmp_path):
+    stored = base64.b64decode(
+        "lQLZIDczMzRhNzc0NTFiNDYxODZkMTJkMzY2MTE4OTkyZDAwzxj3og6yN5rLzw7jj1Pm/y0LxC6Skc9DDrpru2Qn5ZGCpGtpbmSo"
+        "cHJlc2VuY2WkcGF0aK0vbm8vc3VjaC9maWxl"
+    )
+    cached = client.options(cache=tmp_path)
+    cached.submit(draw, {}).result()
+    [file] = tmp_path.iterdir()
+    # A key covers the executable, so the file gets that of this build.
+    file.write_bytes(stored.replace(b"7334a77451b46186d12d366118992d00", file.name.split(".")[1].encode()))
+    assert cached.submit(draw, {}).result() == [4832004422083291109]
 
 
 def test_expiry_and_refresh(cached):

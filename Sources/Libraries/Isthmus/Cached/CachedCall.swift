@@ -70,11 +70,13 @@ final class CachedCall: Sendable {
         if let value = await stored(key, in: store) { return (value, true) }
         let lease = await self.lease(key, in: store)
         defer { lease?.release() }
+        let watch = FileWatch()
         let value = try await function.body.call(arguments)
         // A function may answer a cancellation with a part of its result.
         try Task.checkCancellation()
+        let result = StoredResult(value, files: watch.states(arguments: arguments, result: value))
         do {
-            if try await lease?.fill(StoredResult(value).encoded(key: key)) == false {
+            if try await lease?.fill(result.encoded(key: key)) == false {
                 note.withLock {
                     $0 = "the result was not stored: it was cleared or replaced while the call ran"
                 }
@@ -98,7 +100,7 @@ final class CachedCall: Sendable {
     private func stored(_ key: String, in store: any ResultStore) async -> NeutralValue? {
         guard !caching.refresh, let data = try? await store.get(key),
             let result = StoredResult(data, key: key),
-            result.age <= caching.ttl ?? .infinity
+            result.age <= caching.ttl ?? .infinity, result.hasCurrentFiles
         else { return nil }
         return result.value
     }

@@ -7,31 +7,53 @@ package import Wire
 
 package struct StoredResult {
     private static let version = NeutralValue.int(1)
+    /// In place of the value, this version has a list of the value and the states of its files.
+    private static let versionWithFiles = NeutralValue.int(2)
 
     package let value: NeutralValue
+    private let files: [FileState]
     private let nanoseconds: Int64
 
-    init(_ value: NeutralValue) { (self.value, nanoseconds) = (value, WallClock.sinceUnixEpoch.nanoseconds) }
+    init(_ value: NeutralValue, files: [FileState]) {
+        self.value = value
+        self.files = files
+        nanoseconds = WallClock.sinceUnixEpoch.nanoseconds
+    }
 
     /// Nil if it is damaged, or of another key or version.
     package init?(_ data: Data, key: String) {
         guard let whole = try? NeutralBuffer(data).withBytes({ try NeutralValue(decoding: $0) }),
-            case .array(let parts) = whole, parts.count == 5, parts[0] == Self.version,
-            parts[1].string == key,
+            case .array(let parts) = whole, parts.count == 5, parts[1].string == key,
             case .int(let time) = parts[2], case .bytes(let bytes) = parts[4],
             parts[3] == Self.sum(bytes, time),
             let value = try? NeutralValue(result: bytes)
         else { return nil }
-        (self.value, nanoseconds) = (value, time)
+        nanoseconds = time
+        if parts[0] == Self.version {
+            self.value = value
+            files = []
+            return
+        }
+        // States of an unknown form cannot be checked, so they are a miss like any other damage.
+        guard parts[0] == Self.versionWithFiles, case .array(let both) = value, both.count == 2,
+            let states = try? both[1].decoded(as: [FileState].self)
+        else { return nil }
+        self.value = both[0]
+        files = states
     }
+
+    /// Whether the files that the call has read or written are as it has left them.
+    package var hasCurrentFiles: Bool { files.allSatisfy(\.isCurrent) }
 
     /// In seconds. A time in the future shows a wrong clock, and counts like one in the past.
     var age: Double { abs(Double(WallClock.sinceUnixEpoch.nanoseconds) - Double(nanoseconds)) / 1e9 }
 
     func encoded(key: String) throws -> Data {
-        let bytes = NeutralBuffer.array(try value.encoded())
+        let version = files.isEmpty ? Self.version : Self.versionWithFiles
+        let content = try files.isEmpty ? value : NeutralValue.array([value, NeutralValue(encoding: files)])
+        let bytes = NeutralBuffer.array(try content.encoded())
         let parts = [
-            Self.version, .string(key), .int(nanoseconds), Self.sum(bytes, nanoseconds), .bytes(bytes),
+            version, .string(key), .int(nanoseconds), Self.sum(bytes, nanoseconds), .bytes(bytes),
         ]
         return Data(try NeutralValue.array(parts).encoded())
     }

@@ -157,6 +157,15 @@ INPUT_FOLDER_ENTRIES_MAX = 10_000
 INPUT_VALUES_SEARCHED_MAX = 10_000
 """Values of a cached call that are searched for paths, so that a large argument adds only milliseconds."""
 
+OUTPUT_FILE_COST_BYTES = 64 << 10
+"""Opening an output of a cached call to compare it takes about as long as hashing so many bytes."""
+
+OUTPUT_NAME_PART_MIN = 3
+"""A shorter text in a cached call would begin or end the names of too many files that are not its outputs."""
+
+APPENDED_BYTES_COMPARED = 64 << 10
+"""Of a file to which a cached call has appended, a hit compares so much before the end that it had then."""
+
 INPUT_DIGESTS_KEPT_MAX = 4096
 """Files whose hashes an executor keeps, so that a hit need not read them again. They take about 2 MB."""
 

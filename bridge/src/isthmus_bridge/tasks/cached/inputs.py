@@ -20,26 +20,34 @@ from collections.abc import Iterator
 from typing import Final
 
 from isthmus_bridge.base.limits import (
+    APPENDED_BYTES_COMPARED,
     INPUT_DIGESTS_KEPT_MAX,
     INPUT_FILE_BYTES_MAX,
     INPUT_FOLDER_ENTRIES_MAX,
     INPUT_SETTLED_NANOSECONDS,
 )
-from isthmus_bridge.runtime.imports import Stamp, stamp
+from isthmus_bridge.runtime.imports import STANDARD, Stamp, is_installed, stamp
 from isthmus_bridge.tasks.cached import shipped
 from isthmus_bridge.tasks.cached.entries import Entry
 
 __all__ = [
+    "APPENDED",
     "DATABASE",
     "FILE",
     "NAMES",
+    "NO_DATA",
+    "PATH",
+    "PRESENCE",
     "SETTINGS",
+    "SHIPPED",
     "TREE",
     "VARIABLE",
     "Input",
     "attached",
     "checked",
+    "is_data",
     "is_open",
+    "is_run_records",
     "open_databases",
     "state",
     "tree",
@@ -51,6 +59,16 @@ FILE, NAMES, TREE, VARIABLE = "file", "names", "tree", "variable"
 DATABASE: Final = "database"
 #: The names of the settings files that the client has shipped. This input has no name of its own.
 SETTINGS: Final = "settings"
+# A release that does not know one of the following kinds compares the content of a file, and has a miss.
+#: Only whether the path is a folder, a file or missing.
+PRESENCE: Final = "presence"
+#: A file that may grow. A space and its size after the call follow in the kind.
+APPENDED: Final = "appended"
+#: The place of the shipped files, for a result that has a path into them. This input has no name either.
+SHIPPED: Final = "shipped"
+
+#: Texts such as "/" and "." are usually separators. No path of Linux is longer than this.
+PATH: Final = re.compile(r"(?![./~]*$)[^\0\n]{1,4096}")
 
 Input = tuple[str, str, "str | None"]
 """Its kind, its name and its state."""
@@ -58,8 +76,9 @@ Input = tuple[str, str, "str | None"]
 #: No pickle begins like this, so a release that does not check the inputs has a miss.
 _MARK: Final = b"\0inputs 1 "
 _SQLITE: Final = b"SQLite format 3\0"
+_OF_THE_SYSTEM: Final = ("/proc/", "/sys/", "/dev/fd/", "/dev/std", STANDARD)
 #: Source counts through the fingerprint. The rest is written by Python, cached tasks and pipelines.
-_NO_DATA: Final = re.compile(r"(\.py|/__pycache__|[0-9a-f]{16}\.(result|lock|draft|cleared))$")
+NO_DATA: Final = re.compile(r"(\.py|/__pycache__|[0-9a-f]{16}\.(result|lock|draft|cleared))$")
 
 
 def attached(entry: Entry, inputs: list[Input]) -> Entry:
@@ -83,19 +102,38 @@ def state(kind: str, name: str) -> str | None:
             return _digest(os.environ[name]) if name in os.environ else None
         if kind == SETTINGS:
             return _digest(shipped.settings_files())
-        name = shipped.located(name)
-        if kind == DATABASE:
-            # The latest commits are in a log beside it, which each reader of SQLite creates empty.
-            parts = (_stamp(name + ending) for ending in ("", "-wal", ".wal"))
-            return _digest([part[:3] for part in parts if part and part[1]])
-        if kind == NAMES:
-            return _digest(sorted(one for one in os.listdir(name) if one != "__pycache__"))
-        return _digest(tree(name)) if kind == TREE else _file_state(name)
+        if kind == SHIPPED:
+            return _digest(shipped.current_folder())
+        return _state_of_path(kind, shipped.located(name))
     except BlockingIOError:
         # What cannot be seen may have changed.
         return os.urandom(16).hex()
     except OSError:
         return None
+
+
+def _state_of_path(kind: str, name: str) -> str:
+    if kind == PRESENCE:
+        return "folder" if stat.S_ISDIR(os.stat(name).st_mode) else "file"
+    if kind.startswith(APPENDED):
+        return _ending(name, int(kind.removeprefix(APPENDED)))
+    if kind == DATABASE:
+        # The latest commits are in a log beside it, which each reader of SQLite creates empty.
+        parts = (_stamp(name + ending) for ending in ("", "-wal", ".wal"))
+        return _digest([part[:3] for part in parts if part and part[1]])
+    if kind == NAMES:
+        return _digest(sorted(one for one in os.listdir(name) if one != "__pycache__"))
+    return _digest(tree(name)) if kind == TREE else _file_state(name)
+
+
+def is_data(path: str) -> bool:
+    """Whether this is outside the folders of the kernel, of Python and of libraries."""
+    return not (f"{path}/".startswith(_OF_THE_SYSTEM) or is_installed(path))
+
+
+def is_run_records(folder: str) -> bool:
+    """Whether this has the records of a pipeline, to which each run adds."""
+    return os.path.basename(folder) == "runs" and os.path.isdir(f"{folder}/../results")
 
 
 def is_open(path: str) -> bool:
@@ -133,7 +171,7 @@ def tree(name: str) -> list[tuple[str, tuple[int, ...]]] | None:
     paths = list(itertools.islice(found, INPUT_FOLDER_ENTRIES_MAX + 1))
     if len(paths) > INPUT_FOLDER_ENTRIES_MAX:
         return None
-    files = (path for path in paths if not _NO_DATA.search(path) and os.path.isfile(path))
+    files = (path for path in paths if not NO_DATA.search(path) and os.path.isfile(path))
     return sorted((shipped.portable(path), now[1:]) for path in files if (now := _stamp(path)))
 
 
@@ -148,8 +186,7 @@ def _matching(pattern: str) -> Iterator[str]:
 def _below(folder: str) -> Iterator[str]:
     due = [folder]
     for place in due:
-        # These are the records of a pipeline, to which each run adds.
-        if os.path.basename(place) == "runs" and os.path.isdir(f"{place}/../results"):
+        if is_run_records(place):
             continue
         with os.scandir(place) as entries:
             for entry in entries:
@@ -157,6 +194,15 @@ def _below(folder: str) -> Iterator[str]:
                     yield entry.path
                     if entry.is_dir() and os.access(entry, os.R_OK):
                         due.append(entry.path)
+
+
+def _ending(path: str, size: int) -> str:
+    """Of the bytes before this offset."""
+    if not os.path.isfile(path):
+        return "no file"
+    start = max(0, size - APPENDED_BYTES_COMPARED)
+    with open(path, "rb") as file:
+        return _digest(os.pread(file.fileno(), size - start, start))
 
 
 def _file_state(path: str) -> str:

@@ -250,7 +250,7 @@ class Runner:
             return Detailed("the result was not stored: a debugger may have changed it", value)
         try:
             code = fingerprints.of(call.uses)
-            entry = inputs.attached(entries.dump(value, call.classes), watch.inputs())
+            entry = inputs.attached(entries.dump(value, call.classes), watch.inputs(value))
             is_stored = lease.fill(
                 call.key(code),
                 entry._replace(
@@ -267,7 +267,7 @@ class Runner:
             return Detailed(detail, value)
         if not is_stored:
             return Detailed("the result was not stored: it was cleared or replaced while the call ran", value)
-        return Detailed(self._detail, value)
+        return Detailed(guests.WARNING + watch.warning if watch.warning else self._detail, value)
 
 
 async def _returning(value: Any) -> Any:

@@ -10,7 +10,7 @@ from isthmus_bridge.runtime.shipping import folders
 from isthmus_bridge.runtime.shipping.modules import WORKING
 from isthmus_bridge.runtime.shipping.sessions import tenants
 
-__all__ = ["as_sent", "has_working_dir", "located", "portable", "settings_files"]
+__all__ = ["as_sent", "current_folder", "has_working_dir", "located", "portable", "settings_files"]
 
 #: Stands for that folder in a stored result. An earlier release finds no such file, and has a miss.
 _FOLDER: Final = "/isthmus-shipped"
@@ -34,6 +34,11 @@ def as_sent(path: str) -> bytes | None:
     name = os.path.abspath(path).removeprefix(f"{tenants.folder}/") if tenants.folder else ""
     file = tenants.files.get(name)
     return file[0] if file is not None and folders.is_as_sent(tenants.folder, name) else None
+
+
+def current_folder() -> str:
+    """Where this run has the folder. Empty if nothing was shipped."""
+    return tenants.folder or ""
 
 
 def has_working_dir() -> bool:

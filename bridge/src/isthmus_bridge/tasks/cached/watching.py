@@ -1,6 +1,7 @@
 """Finds the inputs of a call: what it opens through Python, and what its arguments and its code name.
 
 The names stand in for what compiled libraries and child processes read, of which Python tells nothing.
+The outputs of the call are stored and checked like its inputs.
 """
 
 from __future__ import annotations
@@ -19,37 +20,40 @@ from collections.abc import Iterable, Iterator
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge.base.limits import INPUT_VALUES_SEARCHED_MAX
-from isthmus_bridge.runtime.imports import STANDARD, Stamp, is_installed, stamp
-from isthmus_bridge.tasks.cached import libraries, shipped
+from isthmus_bridge.base.limits import INPUT_FOLDER_ENTRIES_MAX, INPUT_VALUES_SEARCHED_MAX
+from isthmus_bridge.runtime.imports import OWN, Stamp, is_installed, stamp
+from isthmus_bridge.tasks.cached import libraries, probes, shipped
 from isthmus_bridge.tasks.cached.inputs import (
     DATABASE,
     FILE,
     NAMES,
+    PATH,
+    PRESENCE,
     SETTINGS,
+    SHIPPED,
     TREE,
     VARIABLE,
     Input,
+    is_data,
     is_open,
     open_databases,
     state,
     tree,
 )
 from isthmus_bridge.tasks.cached.keys import wrapped_by
+from isthmus_bridge.tasks.cached.outputs import Outputs, paths_in
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
 __all__ = ["Watch"]
 
-_EVENTS: Final = {
-    "open": FILE,
-    "os.rename": FILE,
-    "os.listdir": NAMES,
-    "os.scandir": NAMES,
-    "sqlite3.connect": DATABASE,
-}
-_OF_THE_SYSTEM: Final = ("/proc/", "/sys/", "/dev/fd/", "/dev/std", STANDARD)
+_READS: Final = {"open": FILE, "os.listdir": NAMES, "os.scandir": NAMES, "sqlite3.connect": DATABASE}
+#: The place of the written file among the arguments of each event.
+_WRITES: Final = {"os.rename": 1, "os.link": 1, "os.symlink": 1, "os.truncate": 0}
+#: The place of the command line among the arguments of each event.
+_STARTS: Final = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1}
+_EVENTS: Final = frozenset({*_READS, *_WRITES, *_STARTS, "os.mkdir", "os.stat"})
 #: These read code, which counts through the fingerprint, or stored results.
 _READ_NO_DATA: Final = (
     "importlib",
@@ -58,13 +62,16 @@ _READ_NO_DATA: Final = (
     "linecache",
     "isthmus_bridge.tasks.cached.",
 )
-#: Texts such as "/" and "." are usually separators. No path of Linux is longer than this.
-_PATH: Final = re.compile(r"(?![./~]*$)[^\0\n]{1,4096}")
+#: What a shell, an option or a script in a command line may take for a path.
+_WORDS: Final = (re.compile(r"""[^\s'"<>|&;()=,]+"""), re.compile(r"""(?<=['"])[^'"]+(?=['"])"""))
 _PATTERN: Final = re.compile(r"[^*]*\*[^/]*\.\w+")
 _VARIABLE: Final = re.compile(r"(?!ISTHMUS_)[A-Z][A-Z0-9_]*")
-#: Code with one of these names may depend on a file by its absence, which Python does not report.
+#: Code with one of these names may depend on a file by its absence, also without `os.stat`.
 _PROBES: Final = frozenset({"access", "exists", "is_dir", "is_file", "isdir", "isfile", "lexists"})
 _PROBE: Final = "probe"
+#: The kind of a word of a command line.
+_ARGUMENT: Final = "argument"
+_PROGRAMS: Final = ("/bin/", "/sbin/", "/usr/bin/", "/usr/sbin/")
 #: Other texts that name no file stay out of a stored result, because they may be many, or secret.
 _FILE_NAME: Final = re.compile(r"[\w./~ -]+\.[A-Za-z]\w{0,7}")
 _NUMBERS: Final = frozenset({type(None), bool, int, float, bytes})
@@ -77,13 +84,20 @@ class Watch:
     """A context manager around one call."""
 
     def __init__(self, function: Any, arguments: Iterable[Any]) -> None:
-        is_exempt = getattr(getattr(function, "func", None), "isthmus_reads_nothing", None) is True
+        self._is_exempt = getattr(getattr(function, "func", None), "isthmus_reads_nothing", None) is True
+        # Such a function stores the value of another call, whose function and arguments it may be given.
+        behind = (one.isthmus_call for one in arguments if hasattr(type(one), "isthmus_call"))
         # The call may change its arguments.
-        self._named = set() if is_exempt else set(_names([function, *arguments]))
+        self._named = set(_names([*behind] if self._is_exempt else [function, *arguments]))
         self._probes = (_PROBE, "") in self._named
         self._named.discard((_PROBE, ""))
         self._read: dict[tuple[str, str], Stamp | None] = {}
-        self._written: set[str] = set()
+        self._outputs = Outputs(is_elsewhere=self._is_exempt)
+        self._written = self._outputs.written
+        #: The paths whose existence the call has tested, and whether each was missing.
+        self._tested: dict[str, bool] = {}
+        #: Says what a hit will not notice, once `inputs` has been called.
+        self.warning = ""
         self._folder = stamp(".")
         self._began = time.time_ns()
 
@@ -98,21 +112,56 @@ class Watch:
         _own.reset(self._token)
 
     def note(self, event: str, arguments: tuple[Any, ...]) -> None:
-        """The call is about to use a file or a folder."""
-        given = arguments[1] if event == "os.rename" else arguments[0]
+        """The call is about to use a file or a folder, or to start a program."""
+        if event in _STARTS:
+            folder = arguments[2] if event == "subprocess.Popen" else None
+            self._note_command(arguments[_STARTS[event]], folder)
+            return
+        path = self._path(arguments[_WRITES.get(event, 0)])
+        flags = arguments[2] if event == "open" else 0
+        if event == "os.stat":
+            self._tested.setdefault(path, arguments[1])
+        elif event == "os.mkdir" or (event == "os.rename" and os.path.isdir(arguments[0])):
+            self._outputs.folders.add(path)
+        elif event in _WRITES or flags & (os.O_WRONLY | os.O_CREAT):
+            self._outputs.note(path, appends=flags & (os.O_APPEND | os.O_RDWR) == os.O_APPEND)
+        elif is_data(path):
+            # The call itself may change a file that it opens for both reading and writing.
+            self._read.setdefault((_READS[event], path), None if flags & os.O_RDWR else stamp(path))
+
+    def _path(self, given: Any) -> str:
         path = "." if given is None else os.fsdecode(given)
         if not os.path.isabs(path) and self._folder and os.stat(".").st_ino != self._folder[0]:
-            path = os.path.abspath(path)
-        flags = arguments[2] if event == "open" else 0
-        if event == "os.rename" or flags & (os.O_WRONLY | os.O_CREAT):
-            self._written.add(os.path.abspath(path))
-        elif _is_data(path):
-            # The call itself may change a file that it opens for both reading and writing.
-            self._read.setdefault((_EVENTS[event], path), None if flags & os.O_RDWR else stamp(path))
+            return os.path.abspath(path)
+        return path
 
-    def inputs(self) -> list[Input]:
-        """The inputs with their states, once the call has ended. Raises `OSError` if one has just changed."""
-        used = set(filter(None, itertools.starmap(self._named_input, self._named)))
+    def _note_command(self, command: Any, folder: Any) -> None:
+        """The call mentions the words of a command line too, also those that it has computed."""
+        self._outputs.has_children = True
+        parts = list(map(os.fsdecode, command if isinstance(command, (list, tuple)) else [command]))
+        for word in {*parts, *(word for part in parts for form in _WORDS for word in form.findall(part))}:
+            # Python and the programs of the system may differ between machines without any effect.
+            if PATH.fullmatch(word) and word != sys.executable and not word.startswith(_PROGRAMS):
+                path = word if folder is None else os.path.join(os.fsdecode(folder), word)
+                self._named.add((_ARGUMENT, self._path(path)))
+        if folder is not None:
+            self._outputs.folders.add(self._path(folder))
+
+    def inputs(self, result: Any = None) -> list[Input]:
+        """The inputs and the outputs with their states, once the call has ended.
+
+        Raises `OSError` if an input has just changed.
+        """
+        returned = paths_in(result)
+        texts = [name for kind, name in self._named if kind != VARIABLE and not self._is_exempt]
+        read = {os.path.abspath(path) for kind, path in self._read if kind == FILE}
+        used = self._outputs.found(returned, texts, read)
+        used.update(filter(None, itertools.starmap(self._named_input, self._named)))
+        for path, was_missing in self._tested.items():
+            whole = os.path.abspath(path)
+            is_own = whole in self._written or path in self._outputs.folders
+            if whole not in read and not is_own and is_data(path):
+                used.add((FILE if was_missing else PRESENCE, path))
         for (kind, path), then in self._read.items():
             now = stamp(path)
             # A file that has gone was a temporary one.
@@ -121,9 +170,11 @@ class Watch:
                     raise OSError(f"{path} has changed since the call opened it")
                 used.add((kind, path))
         used = {(DATABASE if kind == FILE and is_open(name) else kind, name) for kind, name in used}
-        used |= {(DATABASE, path) for path in open_databases() if _is_data(path)}
+        used |= {(DATABASE, path) for path in open_databases() if is_data(path)}
         if shipped.has_working_dir():
             used.add((SETTINGS, ""))
+        if any(shipped.portable(path) != path for path in returned):
+            used.add((SHIPPED, ""))
         return [(kind, shipped.portable(name), state(kind, name)) for kind, name in used]
 
     def _named_input(self, kind: str, name: str) -> tuple[str, str] | None:
@@ -134,34 +185,44 @@ class Watch:
             exists = os.access(path, os.F_OK)
             is_tree = os.path.isdir(path) if exists else _PATTERN.fullmatch(path)
             is_file = kind == FILE or (self._probes and _FILE_NAME.fullmatch(path))
-            if not (exists or is_tree or is_file) or not _is_data(path):
+            if not (exists or is_tree or is_file) or not is_data(path):
                 return None
             whole = os.path.abspath(path)
             if not is_tree:
-                return None if whole in self._written or path.endswith(".py") else (FILE, path)
+                is_module = path.endswith(".py") and kind != _ARGUMENT
+                return None if whole in self._written or is_module else (FILE, path)
             opened = [*self._written, *(os.path.abspath(one) for how, one in self._read if how == FILE)]
             # If Python has shown which of its files are used, the others would only cause misses.
-            files = None if any(one.startswith(whole + os.sep) for one in opened) else tree(path)
+            # Whether another task has changed the folder for this call is not known.
+            if self._is_exempt or any(one.startswith(whole + os.sep) for one in opened):
+                return None
+            if (files := tree(path)) is None:
+                self.warning = (
+                    f"a cached call names {path}, which has more than {INPUT_FOLDER_ENTRIES_MAX:,} entries, "
+                    "so it does not run again when they change. If it reads them, pass their version as an "
+                    "argument, or set cache_ttl"
+                )
             # A folder that the call has changed is its output, and probably that of other calls too.
-            if files is not None and all(facts[-1] < self._began for _, facts in files):
+            elif all(facts[-1] < self._began for _, facts in files):
                 return TREE, path
         return None
-
-
-def _is_data(path: str) -> bool:
-    return not (f"{path}/".startswith(_OF_THE_SYSTEM) or is_installed(path))
 
 
 @functools.cache
 def _listen() -> None:
     """A hook cannot be removed, so only an executor that computes a cached result gets it."""
     sys.addaudithook(_on_event)
+    probes.install(_on_event)
 
 
 def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
     if event not in _EVENTS or not _active:
         return
     frame = sys._getframe().f_back
+    if event == "os.stat":
+        frame = frame and frame.f_back
+        if not _is_test_of_data(frame, is_missing=arguments[1]):
+            return
     while (
         frame is not None
         and (name := frame.f_globals.get("__name__")) != "isthmus_bridge.tasks.cached.running"
@@ -177,6 +238,16 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
             watch.note(event, arguments)
 
 
+def _is_test_of_data(frame: types.FrameType | None, *, is_missing: bool) -> bool:
+    """What a library finds and does not open, and what Isthmus looks for, differs between machines."""
+    while frame is not None:
+        top = str(frame.f_globals.get("__name__")).partition(".")[0]
+        if top == "__main__" or top not in sys.stdlib_module_names:
+            return top not in OWN and (is_missing or not is_installed(frame.f_code.co_filename))
+        frame = frame.f_back
+    return False
+
+
 def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
     """The paths and variables in these values, and without a kind the texts that may be paths.
 
@@ -189,7 +260,7 @@ def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
             continue
         seen.add(id(value))
         if issubclass(kind, (str, PurePath)):
-            if _PATH.fullmatch(str(value)):
+            if PATH.fullmatch(str(value)):
                 yield "" if issubclass(kind, str) else FILE, str(value)
             continue
         if kind is types.CodeType and not {"environ", "getenv"}.isdisjoint(value.co_names):

@@ -251,6 +251,6 @@ def _between_cached_tasks(
     work = _computed(client, step, place, args, kwargs)
     # It goes before waiting steps, since a value that is not stored yet is lost if the run is killed.
     storing = cached.options(name=f"{step.name} (store)", priority=10)
-    stored = storing.submit(keep, ticket, tasks.Unkeyed(work))
+    stored = storing.submit(keep, ticket, tasks.Unkeyed(work, call=(step.function, args, kwargs)))
     yield [work, stored]
     return Ended(stored if has_value(work) else work, work, False)

@@ -18,8 +18,12 @@ class NotKept(Exception):
 class Unkeyed:
     """Carries a value, or none, past the key of a cached call."""
 
-    def __init__(self, *values: Any) -> None:
+    #: The function and the arguments that have made the value. The files that they name must stay the same.
+    isthmus_call: Any = None
+
+    def __init__(self, *values: Any, call: Any = None) -> None:
         self.values = values
+        self.isthmus_call = call
 
     def __isthmus_key__(self) -> None:
         return None
@@ -52,5 +56,5 @@ def kept(_function: object, _ticket: object, offered: Unkeyed) -> Any:
     return offered.values[0]
 
 
-# A pipeline compares what these have stored with the present files, so a changed file must not be a miss.
+# A pipeline compares what these have stored with the present files, so their arguments name no inputs.
 vars(ticket)["isthmus_reads_nothing"] = vars(kept)["isthmus_reads_nothing"] = True
