@@ -24,6 +24,7 @@ from ..._base import current
 from ..._base import limits as client_limits
 from ..._base.interrupts import raise_if_from_handler
 from ..._protocol import wire
+from ..._services.cache.cache import Leases
 from ..._services.places import workers
 from ..._session.future_internals import keep
 from ..._session.link.option_sets import DEFAULTS, OptionSet
@@ -170,7 +171,8 @@ class CachedCalls:
         if isinstance(options.cache, str):
             return self._clear_files(options, group)
         cache = services.cache(self._client(), NAME)
-        count: int = cache.delete_many(cache.keys(f"{group}/"))
+        # A running call may take the lease of another key before it learns that its first one is revoked.
+        count = sum(Leases(cache).delete_all(f"{group}/") for _ in range(2))
         cache.delete(TOKEN)
         return count
 
