@@ -78,13 +78,17 @@ package final class ReportingFactory: MetricsFactory {
         return String(decoding: bytes, as: UTF8.self)
     }
 
+    /// A value that is too long ends with its FNV-1a hash, as in Python. Otherwise values with the same
+    /// beginning would share a series.
     private static func cut(_ value: String) -> String {
-        var room = Limits.metricLabelValueBytesMax
-        guard value.utf8.count > room else { return value }
+        guard value.utf8.count > Limits.metricLabelValueBytesMax else { return value }
+        let hash = value.utf8.reduce(UInt32(0x811c_9dc5)) { ($0 ^ UInt32($1)) &* 0x100_0193 }
+        let ending = "~" + String(hash, radix: 16)
+        var room = Limits.metricLabelValueBytesMax - ending.utf8.count
         let scalars = value.unicodeScalars.prefix {
             room -= UTF8.width($0)
             return room >= 0
         }
-        return String(scalars)
+        return String(scalars) + ending
     }
 }

@@ -95,11 +95,19 @@ def _labels(labels: Mapping[str, object]) -> Labels:
         raise ValueError(f"a metric has at most {limits.METRIC_LABELS_MAX} labels, not {len(labels)}")
     for label in labels:
         _check_name("label", label, limits.METRIC_LABEL_NAME_BYTES_MAX, _RESERVED_LABELS)
-    longest = limits.METRIC_LABEL_VALUE_BYTES_MAX
-    return tuple(
-        (label, str(labels[label]).encode(errors="replace")[:longest].decode(errors="ignore"))
-        for label in sorted(labels)
-    )
+    return tuple((label, _label_value(labels[label])) for label in sorted(labels))
+
+
+def _label_value(value: object) -> str:
+    """A value that is too long ends with its FNV-1a hash, as in Swift, so that it keeps its own series."""
+    encoded = str(value).encode(errors="replace")
+    if len(encoded) <= limits.METRIC_LABEL_VALUE_BYTES_MAX:
+        return encoded.decode()
+    digest = 0x811C9DC5
+    for byte in encoded:
+        digest = (digest ^ byte) * 0x1000193 & 0xFFFFFFFF
+    ending = f"~{digest:x}"
+    return encoded[: limits.METRIC_LABEL_VALUE_BYTES_MAX - len(ending)].decode(errors="ignore") + ending
 
 
 def _bounds(kind: type, buckets: Sequence[float] | None) -> tuple[float, ...]:

@@ -81,6 +81,14 @@ def test_blocks_of_timers_may_overlap(monkeypatch):
     assert {update[0]: update[4:6] for update in updates()} == {"a": [10, 97], "b": [29, 29]}
 
 
+def test_long_label_values_with_the_same_beginning_keep_their_own_series():
+    for number in (1, 2):
+        metrics.gauge("size", {"url": "é" * 100 + str(number)}).set(number)
+    found = {update[1]["url"]: update[3] for update in updates()}
+    assert sorted(found.values()) == [1, 2]
+    assert all(len(url.encode()) <= 200 and url.startswith("é" * 95) for url in found)
+
+
 def test_names_are_bounded_and_the_largest_report_fits_into_a_field():
     labels = {letter * 64: "é" * 500 for letter in "abcdefgh"}
     for number in range(600):
