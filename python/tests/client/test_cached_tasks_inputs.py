@@ -110,6 +110,15 @@ def test_a_file_that_changes_during_the_call_is_named(cluster: Client, tmp_path:
     assert f"not stored: OSError: {file} has changed" in str(future.outcome)
 
 
+def test_a_list_of_files_that_is_too_long_to_search_is_reported(tmp_path: Path) -> None:
+    names = [str(tmp_path / str(number)) for number in range(10_001)]
+    for existing, values, warns in [(1, names, False), (2, names[:100], False), (2, names, True)]:
+        Path(names[existing]).touch()
+        watch = Watch(len, [values])
+        watch.inputs()
+        assert ("more than 10,000 values" in watch.warning) == warns
+
+
 def test_a_variable_counts_and_is_not_stored(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SHOP_REGION", "north")
     entry = inputs.attached(Entry(b"N."), Watch(lambda: os.getenv("SHOP_REGION"), ()).inputs())

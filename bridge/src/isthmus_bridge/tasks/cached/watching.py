@@ -69,6 +69,8 @@ _VARIABLE: Final = re.compile(r"(?!ISTHMUS_)[A-Z][A-Z0-9_]*")
 #: Code with one of these names may depend on a file by its absence, also without `os.stat`.
 _PROBES: Final = frozenset({"access", "exists", "is_dir", "is_file", "isdir", "isfile", "lexists"})
 _PROBE: Final = "probe"
+#: Tells that a call has more values than are searched.
+_UNSEARCHED: Final = "unsearched"
 #: The kind of a word of a command line.
 _ARGUMENT: Final = "argument"
 _PROGRAMS: Final = ("/bin/", "/sbin/", "/usr/bin/", "/usr/sbin/")
@@ -90,7 +92,8 @@ class Watch:
         # The call may change its arguments.
         self._named = set(_names([*behind] if self._is_exempt else [function, *arguments]))
         self._probes = (_PROBE, "") in self._named
-        self._named.discard((_PROBE, ""))
+        self._has_unsearched = (_UNSEARCHED, "") in self._named
+        self._named -= {(_PROBE, ""), (_UNSEARCHED, "")}
         self._read: dict[tuple[str, str], Stamp | None] = {}
         self._outputs = Outputs(is_elsewhere=self._is_exempt)
         self._written = self._outputs.written
@@ -156,7 +159,16 @@ class Watch:
         texts = [name for kind, name in self._named if kind != VARIABLE and not self._is_exempt]
         read = {os.path.abspath(path) for kind, path in self._read if kind == FILE}
         used = self._outputs.found(returned, texts, read)
-        used.update(filter(None, itertools.starmap(self._named_input, self._named)))
+        named = set(filter(None, itertools.starmap(self._named_input, self._named)))
+        used.update(named)
+        # One file beside much data is usual. Several that Python has not opened suggest a list of paths.
+        unopened = (path for kind, path in named if kind != VARIABLE and os.path.abspath(path) not in read)
+        if self._has_unsearched and sum(1 for _ in unopened) > 1:
+            self.warning = (
+                f"a cached call names files, and has more than {INPUT_VALUES_SEARCHED_MAX:,} values, so it "
+                "does not run again when a file among the later ones changes. Pass their version as an "
+                "argument, or set cache_ttl"
+            )
         for path, was_missing in self._tested.items():
             whole = os.path.abspath(path)
             is_own = whole in self._written or path in self._outputs.folders
@@ -251,7 +263,7 @@ def _is_test_of_data(frame: types.FrameType | None, *, is_missing: bool) -> bool
 def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
     """The paths and variables in these values, and without a kind the texts that may be paths.
 
-    `_PROBE` tells that some code asks whether files exist.
+    `_PROBE` tells that some code asks whether files exist, and `_UNSEARCHED` that values were left out.
     """
     seen: set[int] = set()
     for value in due:
@@ -271,6 +283,8 @@ def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
         if len(due) < INPUT_VALUES_SEARCHED_MAX:
             parts = list(itertools.islice(_parts(value, kind), INPUT_VALUES_SEARCHED_MAX))
             due += () if _NUMBERS.issuperset(map(type, parts)) else parts
+    if len(due) > INPUT_VALUES_SEARCHED_MAX:
+        yield _UNSEARCHED, ""
 
 
 def _parts(value: Any, kind: type) -> Iterable[Any]:
