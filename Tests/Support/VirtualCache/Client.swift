@@ -44,14 +44,16 @@ final class Client {
         let (key, draw) = ("k\(world.dice.next() % 4)", world.dice.number(0...1))
         written += 1
         let value = Int64(number) * 1_000_000 + written
+        // The other safeguards are seldom needed, and removals and pauses would hide that they are missing.
+        let computes = isOrdered && (world.without ?? .fillLease) == .fillLease
         switch draw {
         case ..<0.5: get(key)
         case ..<0.55 where isOrdered: get("n")
         case ..<0.65 where isOrdered: increment("n")
         case ..<0.75 where isOrdered: compareAndSet(key, known[key], value)
-        case ..<0.85 where isOrdered: getOrCompute(key, value)
-        case ..<0.855 where isOrdered: clear()
-        case ..<0.92 where isOrdered: delete(key)
+        case ..<0.85 where computes: getOrCompute(key, value)
+        case ..<0.855 where computes: clear()
+        case ..<0.92 where computes: delete(key)
         case ..<0.96: put(key, value)
         default: delete(key)
         }
