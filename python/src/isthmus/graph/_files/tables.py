@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 from functools import partial
 
-from .column_names import are_well_known, is_weight
+from .column_names import are_no_edge, are_well_known, is_weight
 from .columns import (
     Columns,
     choose,
@@ -213,7 +213,8 @@ def layout_of_table(file: File, lines: list[Line], options: Options) -> Layout:
             return _of_edges(replace(layout, delimiter=delimiter), rows, remarks, options)
     except GraphFileError as error:
         # Any advice for a table would keep only one neighbour of each node.
-        if options.format is not None or max(row.filled for row in rows) < 3 or known_ends(rows[0].cells):
+        has_names = known_ends(rows[0].cells) or are_no_edge(rows[0].cells)
+        if options.format is not None or max(row.filled for row in rows) < 3 or has_names:
             raise
         if resembles_lists(rows) and max(row.filled for row in rows) > 3:
             cause = f'this looks like an adjacency list. {AS_LISTS}; if it has one edge, format="table"'
