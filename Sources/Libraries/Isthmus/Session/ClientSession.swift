@@ -1,6 +1,5 @@
 import Logging
 import Posix
-import Synchronization
 import TaskModel
 import Wire
 
@@ -73,7 +72,7 @@ final class ClientSession: Sendable {
         var connection: DirectConnection?
     }
 
-    let state: Mutex<State>
+    let state: ClientMutex<State>
     let wake: EventFD
     let opened = Waiter<IsthmusError?>()
     let windows = SendWindows()
@@ -87,14 +86,17 @@ final class ClientSession: Sendable {
     let isDetached: Bool
     let shipment: Shipment
     let logger: Logger
+    let initializerWarning: InitializerWarning
 
     init(_ settings: ClientSettings, _ forwarder: OutputForwarder, isLocal: Bool) throws(IsthmusError) {
         isDetached = settings.purpose == .detached
         shipment = settings.shipment
         logger = settings.logger ?? Logger(label: "isthmus")
+        initializerWarning = InitializerWarning(settings.initializer, logger: logger)
         self.isLocal = isLocal
         self.forwarder = forwarder
-        state = Mutex(State(id: SessionID(randomUInt64()), renewal: settings.renewsSession ? Renewal() : nil))
+        state = ClientMutex(
+            State(id: SessionID(randomUInt64()), renewal: settings.renewsSession ? Renewal() : nil))
         do {
             wake = try EventFD()
         } catch {
@@ -147,6 +149,7 @@ final class ClientSession: Sendable {
         _ call: CheckedCall, _ arguments: NeutralEncoding, dependencies: [TaskHandle], isValue: Bool
     ) async throws -> (envelope: [UInt8], bytes: Int) {
         let envelope = isValue ? [] : try Envelope.current(for: call.function, call.options)
+        if !envelope.isEmpty, call.function.caching != nil { Envelope.warnIfNotInKey(logger) }
         guard envelope.count + arguments.count <= Limits.payloadBytesMax else {
             throw IsthmusError.limit("with their context, the arguments exceed payloadBytesMax: send less")
         }

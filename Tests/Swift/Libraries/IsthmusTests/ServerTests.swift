@@ -93,6 +93,18 @@ import Testing
         #expect(records.first?.metadata?["python.logger"] == "shop")
     }
 
+    @Test func `A client warns once that its jobs run without its initializer`() async throws {
+        let events = Events()
+        let client = try await Client.makeEmbedded(
+            slots: 1, python: Build.python, binary: Build.binary,
+            initializer: TaskInitializer(.python("builtins:dict")),
+            logger: Logger(label: "test") { _ in Recorder(events: events) })
+        for _ in 0..<2 { try await client.enqueue(.python("builtins:abs"), -1, delay: .seconds(3_600)) }
+        let messages = events.all.withLock { $0.map(\.message.description) }
+        #expect(messages.count { $0.contains("without this client's initializer") } == 1)
+        await client.close()
+    }
+
     @Test(.timeLimit(.minutes(1)), arguments: ["tasks", "nodes", "map", "stream"])
     func `A cancelled request stops its whole graph`(form: String) async throws {
         let client = try await Client(connecting: SharedCluster.client.address)

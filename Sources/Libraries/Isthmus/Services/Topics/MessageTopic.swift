@@ -79,6 +79,7 @@ public final class TopicSubscription<Value: Codable & Sendable>: AsyncSequence, 
     private let source: any TopicSource
     private let timeout: Duration?
     private let missedCount = Atomic(0)
+    private let hasWarned = Atomic(false)
 
     fileprivate init(_ topic: MessageTopic<Value>, _ source: any TopicSource, timeout: Duration?) {
         self.topic = topic
@@ -86,7 +87,7 @@ public final class TopicSubscription<Value: Codable & Sendable>: AsyncSequence, 
         self.timeout = timeout
     }
 
-    deinit { source.close() }
+    deinit { outsideLocks { [source] in source.close() } }
 
     /// How many messages were left out so far, because the subscriber was too slow or could not decode them.
     public var missed: Int { missedCount.load(ordering: .relaxed) }
@@ -118,7 +119,14 @@ public final class TopicSubscription<Value: Codable & Sendable>: AsyncSequence, 
     nonisolated(nonsending) private func read() async throws -> Value? {
         while let item = try await source.next(within: timeout) {
             switch item {
-            case .missed(let count): missedCount.add(count, ordering: .relaxed)
+            case .missed(let count):
+                missedCount.add(count, ordering: .relaxed)
+                guard count > 0, !hasWarned.exchange(true, ordering: .relaxed) else { continue }
+                Logger(label: "isthmus").warning(
+                    """
+                    a subscriber loses messages, because it is too slow or cannot read them; `missed` counts \
+                    them. With `whenSlow: .wait`, publishers wait for a slow subscriber
+                    """, metadata: ["topic": "\(topic.name)"])
             case .message(let payload):
                 do throws(NeutralError) {
                     return .some(try topic.coding.decode(payload))
