@@ -13,7 +13,7 @@ final class Client {
 
     private struct Operation {
         let name: String
-        var keys: [String]
+        let keys: [String]
         let start: Double
         var fields = ""
     }
@@ -130,15 +130,14 @@ final class Client {
         ask(.swap, Self.item(key, value), { $0.number = version }) { [self] swapped in
             if swapped.number == 1 { return end(result: "true") }
             // A lease may always be lost, so a refusal says nothing about the key.
-            operation?.keys = []
+            operation = Operation(name: "cas", keys: [], start: world.now)
             end(result: nil)
         }
     }
 
     /// The history has it as a `delete` of each key.
     private func clear() {
-        begin("delete", "", "")
-        operation?.keys = ["k0", "k1", "k2", "k3", "n"]
+        operation = Operation(name: "delete", keys: ["k0", "k1", "k2", "k3", "n"], start: world.now)
         copies = [:]
         ask(.clear, Self.item("", nil)) { [self] _ in end(result: nil) }
     }

@@ -19,12 +19,12 @@ struct FillLeases {
 
     var isEmpty: Bool { recent.isEmpty && older.isEmpty }
 
-    var keys: [CacheKey] { (Array(recent.keys) + Array(older.keys)).sorted() }
+    var sortedKeys: [CacheKey] { (recent.map(\.key) + older.map(\.key)).sorted() }
 
     /// The leases as a write for the next primary. To a replica of an earlier release, the write removes
     /// keys that are missing anyway.
     var passedOn: [Item] {
-        keys.map { key in
+        sortedKeys.map { key in
             var item = Item(key)
             item.stamp.writer = self[key] ?? 0
             return item
@@ -56,7 +56,8 @@ extension Replica {
     mutating func addLeases(for request: CacheRequest, to reply: inout CacheReply) {
         guard request.number == CacheRequest.withLeases, let key = request.items.first?.key else { return }
         if request.verb == .list {
-            reply.items += primary.leases.keys.filter { $0.bytes.starts(with: key.bytes) }.map { Item($0) }
+            let leased = primary.leases.sortedKeys.filter { $0.bytes.starts(with: key.bytes) }
+            reply.items += leased.map { Item($0) }
         } else if request.verb == .get, reply.items.isEmpty {
             let shards = settings.consistency == .sequential ? 1 : Limits.cacheShards
             let halfCount = Limits.cacheFillLeases / shards
