@@ -77,6 +77,14 @@ def test_a_file_among_the_arguments_is_an_input(cached, tmp_path):
         assert [detail(), detail()] == ["", "cached"]
 
 
+def test_a_folder_that_is_too_large_to_compare_is_named(client, tmp_path, caplog):
+    (tmp_path / "first").touch()
+    for number in range(10_000):
+        (tmp_path / str(number)).hardlink_to(tmp_path / "first")
+    client.options(cache=True).submit(draw, {str(tmp_path): 1}).result()
+    assert f"a cached call names {tmp_path}, which has more than" in caplog.text
+
+
 def test_a_result_of_version_2_is_read(client, tmp_path):
     stored = base64.b64decode(
         "lQLZIDczMzRhNzc0NTFiNDYxODZkMTJkMzY2MTE4OTkyZDAwzxj3og6yN5rLzw7jj1Pm/y0LxC6Skc9DDrpru2Qn5ZGCpGtpbmSo"

@@ -70,11 +70,12 @@ final class CachedCall: Sendable {
         if let value = await stored(key, in: store) { return (value, true) }
         let lease = await self.lease(key, in: store)
         defer { lease?.release() }
-        let watch = FileWatch()
+        var watch = FileWatch()
         let value = try await function.body.call(arguments)
         // A function may answer a cancellation with a part of its result.
         try Task.checkCancellation()
         let result = StoredResult(value, files: watch.states(arguments: arguments, result: value))
+        if let warning = watch.warning { note.withLock { $0 = "warning: \(warning)" } }
         do {
             if try await lease?.fill(result.encoded(key: key)) == false {
                 note.withLock {

@@ -21,12 +21,14 @@ extension Limits {
 struct FileWatch {
     private let began = Int128(WallClock.sinceUnixEpoch.nanoseconds)
     private let writtenBefore = FileWatch.bytesWritten
+    /// Says what a hit will not notice, once `states` has been called.
+    private(set) var warning: String?
 
     /// Includes the child processes that have ended.
     private static var bytesWritten: UInt64? { KernelFile("/proc/self/io")["write_bytes"] }
 
     /// To be called when the call has ended.
-    func states(arguments: [NeutralValue], result: NeutralValue) -> [FileState] {
+    mutating func states(arguments: [NeutralValue], result: NeutralValue) -> [FileState] {
         let returned = Self.paths(in: [result])
         let countMax = Limits.cachedFolderEntriesMax
         var states: [FileState] = []
@@ -46,6 +48,11 @@ struct FileWatch {
             let isOutput = isReturned && isRecent(Int128(status.modified * 1e9))
             let entries = FileState.entries(below: path, countMax: isOutput ? .max : countMax)
             changed.formUnion(recentFiles(among: entries ?? [], in: path))
+            if entries == nil, !isReturned {
+                warning =
+                    "a cached call names \(path), which has more than \(countMax) entries or unreadable "
+                    + "ones, so it does not run again when they change. Pass their version as an argument"
+            }
             let isWhole = entries.map { countsWhole($0, isReturned: isReturned) } ?? false
             states.append(FileState(isWhole ? .listing : .presence, path))
         }

@@ -180,7 +180,8 @@ def _parts(value: Any, kind: type) -> Iterable[Any]:
     if issubclass(kind, dict):
         return itertools.chain(dict.values(value), dict.keys(value))
     if issubclass(kind, (list, tuple, set, frozenset)):
-        return iter(value)
+        items: Iterator[Any] = iter(value)
+        return items
     if issubclass(kind, _SHARED) or str(kind.__module__).partition(".")[0] in OWN:
         return ()
     # Unlike `vars`, this has slots and the fields of compiled classes too, and runs none of their code.
