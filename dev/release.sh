@@ -9,7 +9,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-release=${RELEASE:-504d8a58}
+release=${RELEASE:-d2b41e2a}
 if ! commit=$(git rev-parse --quiet --verify --short=8 "$release^{commit}"); then
     echo "This clone has no commit $release. If it is shallow, run: git fetch --unshallow" >&2
     exit 2

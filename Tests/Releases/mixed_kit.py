@@ -17,7 +17,7 @@ from kit.cluster import BINARY, ROOT, Cluster
 from pickled_names import NAMED_BY_TEXT, PICKLED
 from stored_kit import STORED
 
-NEWEST = "504d8a58"
+NEWEST = "d2b41e2a"
 #: Its Python packages are stored, because a clone may lack the history.
 ARCHIVE = STORED / NEWEST / "packages.tar.xz"
 #: The sources of a release with their quick build, which dev/release.sh makes.

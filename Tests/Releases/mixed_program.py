@@ -1,4 +1,4 @@
-"""A user's script for the API of 0.3.0, which test_mixed_releases.py runs as a client: `SCRIPT ADDRESS`.
+"""A user's script for the API of 0.4.0, which test_mixed_releases.py runs as a client: `SCRIPT ADDRESS`.
 
 Each line of its input names a step and two workers, and it answers with the step's value or traceback. A step
 gets a view of the client for each worker. It sends tasks to `first`, and passes their values on to `second`.
@@ -315,6 +315,28 @@ def jobs(client, first, second):
     second.submit(lambda: orders.put(Box(4, 5)).result()).result()
     assert_equal(areas.get().value, 20)
     orders.unserve()
+
+
+def failed_jobs(client, first, second):
+    def work(box):
+        print("measuring")
+        return reject("pear") if get_task().attempt == 1 else box.area
+
+    def inspect(job):
+        return job.arguments(), job.details().stdout
+
+    # Other steps share the cluster, and a selection concerns all functions of one name.
+    work.__name__ = work.__qualname__ = f"work_{os.urandom(4).hex()}"
+    jobs = [client.enqueue(work, Box(2, n), affinity={"release": name_of(first)}) for n in (3, 4)]
+    for job in jobs:
+        np.testing.assert_raises(Rejected, job.result)
+    assert_equal(second.submit(inspect, jobs[0]).result(), (((Box(2, 3),), {}), "measuring\n"))
+    selection = client.find_jobs(function=work)
+    assert_equal([selection.pause(), jobs[0].retry(), selection.retry().changed], [True, True, 1])
+    assert selection.resume()
+    assert_equal([job.result() for job in jobs], [6, 8])
+    jobs[0].delete()
+    assert_equal([selection.delete().changed, list(selection)], [1, []])
 
 
 def commands_and_swift(_, first, second):

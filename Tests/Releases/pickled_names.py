@@ -147,8 +147,10 @@ NAMED_BY_TEXT = {
     "isthmus_bridge.bindings.__main__": "main",
     "isthmus_bridge.bindings.runtime": "caller compare fits flatten make",
     "isthmus_bridge.calls": "convert put",
+    "isthmus_bridge.drivers.written": "contents",
     "isthmus_bridge.objects.entry": "PythonInterpreter call copy_of_handle request",
     "isthmus_bridge.otel": "configure",
     "isthmus_bridge.shipping.sessions": "set_up",
+    "isthmus_bridge.values.stored_arguments": "describe read",
     "isthmus_networkx": "backend_info",
 }

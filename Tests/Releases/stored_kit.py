@@ -60,14 +60,14 @@ def scaling_options(cluster: Cluster) -> tuple[str, str]:
 
 @contextlib.contextmanager
 def restored(cluster: Cluster, state: Path, store: str) -> Iterator[None]:
-    """Run a scheduler that goes on from a copy of the state."""
+    """Run a scheduler that goes on from a copy of the state. The store is `journal`, `backup` or `redis`."""
     folder = cluster.directory
     with contextlib.ExitStack() as stack:
-        if store == "journal":
-            address = str(private_copy(state / "journal", folder / "state"))
-        else:
+        if store == "redis":
             shutil.copy(state / "dump.rdb", folder)
             address = stack.enter_context(redis_server(folder))
+        else:
+            address = str(private_copy(state / store, folder / "state"))
         stack.callback(cluster.stop_everything)
         # The results of batches would otherwise be dropped 30 days after they were recorded.
         cluster.scheduler("--state", address, "--results-expiry", "never")

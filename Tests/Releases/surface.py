@@ -148,7 +148,7 @@ def _command(title: str, command: dict[str, Any]) -> Iterator[str]:
 
 def json_fields(_: Path) -> Iterator[str]:
     """The fields that each verb prints for a cluster in which no list of objects is empty."""
-    for answers in (_answers, _answers_of_services, _answers_of_operations):
+    for answers in (_answers, _answers_of_services, _answers_of_jobs, _answers_of_operations):
         with temporary_cluster() as cluster:
             for title, answer in answers(cluster):
                 yield from _fields(f"{title} ", answer)
@@ -209,9 +209,27 @@ def _answers_of_services(cluster: Cluster) -> Iterator[tuple[str, Any]]:
     with client.lock("lock"), client.topic("topic").subscribe():
         for verb in ("queues", "locks", "schedules", "actors", "caches"):
             yield verb, cluster.listing(verb)
-    for flag in ("--peek", "--purge", "--refill"):
+    for flag in ("--peek", "--purge", "--refill", "--pause", "--resume"):
         yield f"queues NAME {flag}", cluster.listing("queues", "queue", flag)
-    yield "schedules NAME --remove", cluster.listing("schedules", "schedule", "--remove")
+    for flag in ("--pause", "--resume", "--run-now", "--remove"):
+        yield f"schedules NAME {flag}", cluster.listing("schedules", "schedule", flag)
+
+
+def _answers_of_jobs(cluster: Cluster) -> Iterator[tuple[str, Any]]:
+    cluster.scheduler()
+    cluster.worker()
+    job = cluster.client().enqueue(isthmus.command("false"))
+    eventually(lambda: job.status().ended, "the job fails")
+    yield "jobs", cluster.listing("jobs")
+    yield "jobs --by-error", cluster.listing("jobs", "--by-error")
+    yield "jobs show", cluster.listing("jobs", "show", job.id, "--arguments")
+    # During the pause, the retried job stays unfinished.
+    yield "jobs pause", cluster.listing("jobs", "pause", "--function", "false")
+    for verb in ("retry", "cancel"):
+        yield f"jobs {verb}", cluster.listing("jobs", verb, job.id)
+    eventually(lambda: job.status().ended, "the job is cancelled")
+    yield "jobs delete", cluster.listing("jobs", "delete", job.id)
+    yield "jobs resume", cluster.listing("jobs", "resume", "--function", "false")
 
 
 def _answers_of_operations(cluster: Cluster) -> Iterator[tuple[str, Any]]:

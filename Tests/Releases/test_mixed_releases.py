@@ -17,7 +17,6 @@ from pathlib import Path
 import pytest
 from kit.cluster import DEADLINE_SECONDS, eventually, temporary_cluster
 from mixed_kit import (
-    CHECKOUT,
     TODAY,
     Installation,
     Program,
@@ -32,7 +31,7 @@ import isthmus
 #: These pass values from one worker to another.
 STEPS = [
     *("functions", "classes", "arrays", "futures_and_maps", "graphs", "errors", "nested_tasks"),
-    *("actors_and_streams", "services", "jobs", "commands_and_swift"),
+    *("actors_and_streams", "services", "jobs", "failed_jobs", "commands_and_swift"),
 ]
 #: An actor ends its executor, so the step with actors comes after those that share their imports.
 LIBRARIES = ["dask_collections", "graph_analytics", "pictures", "celery_tasks", "machine_learning"]
@@ -114,16 +113,14 @@ def test_values_pass_between_workers_of_both_releases(client, one: str, other: s
     client(other, "both").run(step, one, other)
 
 
-# Today's worker hands shipped code to its bridge in a way that the release's bridge does not know. No
-# installation has that pair, so old workers take part only with their own programs.
 @pytest.mark.parametrize(
     ("name", "cluster", "first", "second"),
-    [("old", "new", "new", "new")]
-    + (
-        [("new", "old", "old", "old"), ("new", "both", "old", "new"), ("old", "both", "new", "old")]
-        if CHECKOUT
-        else []
-    ),
+    [
+        ("old", "new", "new", "new"),
+        ("new", "old", "old", "old"),
+        ("new", "both", "old", "new"),
+        ("old", "both", "new", "old"),
+    ],
 )
 def test_shipped_code(client, name: str, cluster: str, first: str, second: str) -> None:
     client(name, cluster).run("shipped_code", first, second)
@@ -206,6 +203,15 @@ def test_tasks_get_the_client_of_their_worker_if_their_python_has_an_older_one(i
     assert nested_version(installations, worker="new", installed="old") == isthmus.__version__
 
 
-def test_a_task_learns_that_its_worker_is_older_than_the_client_of_its_python(installations) -> None:
-    with pytest.raises(ImportError, match="upgrade the worker"):
-        nested_version(installations, worker="old", installed="new")
+def test_tasks_get_the_client_of_their_worker_if_their_python_has_a_newer_one(installations) -> None:
+    source = (installations["old"].sources / "python/src/isthmus/__init__.py").read_text()
+    version = nested_version(installations, worker="old", installed="new")
+    assert version != isthmus.__version__
+    assert f'__version__ = "{version}"' in source
+
+
+def test_a_task_learns_that_its_worker_is_too_old_to_lend_its_client() -> None:
+    """An executor of 0.3.0 has its own module `_isthmus`, and a bridge without the folder `base`."""
+    code = "import sys; sys.modules['_isthmus'] = sys; import isthmus"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert re.search("ImportError: .* upgrade the worker", done.stderr)

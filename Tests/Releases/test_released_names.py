@@ -41,9 +41,10 @@ print(len(ours) - len(set(ours.values())))
     assert python(code) == "0"
 
 
-def test_what_a_release_could_pickle_is_pickled_under_a_name_that_it_has() -> None:
+@pytest.mark.parametrize("release", ["504d8a58", "d2b41e2a"])
+def test_what_a_release_could_pickle_is_pickled_under_a_name_that_it_has(release: str) -> None:
     surfaces = Path(__file__).with_name("surfaces")
-    lines = (surfaces / "504d8a58.txt").read_text().splitlines()
+    lines = (surfaces / f"{release}.txt").read_text().splitlines()
     known = {line.split()[1].partition("(")[0] for line in lines if line.startswith(("pickle ", "python "))}
     checked = 0
     for entry in sorted(known):
@@ -53,7 +54,7 @@ def test_what_a_release_could_pickle_is_pickled_under_a_name_that_it_has() -> No
         value = importlib.import_module(module)
         for part in name.split("."):
             value = getattr(value, part)
-        if (inspect.isclass(value) or inspect.isfunction(value)) and entry != "isthmus._doctor.command:main":
+        if (inspect.isclass(value) or inspect.isfunction(value)) and not entry.endswith(".command:main"):
             assert f"{value.__module__}:{value.__qualname__}" in known, entry
             # A pickle by value would have the code.
             assert len(cloudpickle.dumps(value)) < 200, entry

@@ -26,7 +26,7 @@ ENDS = {
 }
 
 
-def check_failures(client: isthmus.Client) -> None:
+def check_failures(client: isthmus.Client, release: str) -> None:
     (message,) = client.queue("statuses").peek()
     released = {each["key"]: each for each in message.value}
     assert released.keys() == {f"{edition}/{way}" for edition in BATCHES for way in ENDS}
@@ -42,8 +42,13 @@ def check_failures(client: isthmus.Client) -> None:
         assert status.attempt >= calls, key
         with pytest.raises(kind, match=words) as raised:
             job.result(DEADLINE_SECONDS)
-        with pytest.raises(isthmus.ServiceError, match="cannot be retried"):
-            job.retry()
+        if release == "504d8a58":
+            with pytest.raises(isthmus.ServiceError, match="cannot be retried"):
+                job.retry()
+        elif key.endswith("/retried"):
+            assert job.arguments() == (("order 7",), {"amount": 12})
+        elif key.endswith("/swift"):
+            assert job.arguments() == (("no stock",), {})
         if key.endswith("/retried"):
             assert (type(raised.value).__name__, raised.value.code) == ("Declined", status.attempt)
             assert (status.done, status.total, status.message) == (status.attempt, 3, "charging 12")
@@ -68,11 +73,12 @@ def test_failed_jobs_keep_their_status_and_error(state: Path, store: str) -> Non
     # There is no worker, so no job can have failed again.
     with temporary_cluster() as cluster, restored(cluster, state, store):
         client = cluster.client()
-        check_failures(client)
+        release = state.parents[1].name
+        check_failures(client, release)
         # Today's snapshot must hold jobs that lack what it stores of new ones. It is the same in both stores.
         if store == "journal":
             restart_from_a_new_snapshot(cluster, client)
-            check_failures(cluster.client())
+            check_failures(cluster.client(), release)
 
 
 @pytest.mark.parametrize("store", ["journal", "redis"])

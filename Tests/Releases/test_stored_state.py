@@ -95,5 +95,7 @@ def test_the_key_files_of_each_release_admit_their_peers(cluster: Cluster, store
     address = f"tcp://127.0.0.1:{free_port()}"
     cluster.scheduler("--listen", address, "--keys", str(keys))
     cluster.worker("--keys", str(keys / "worker.key"), address=address)
-    with isthmus.Client(address, keys=keys / "client.key") as client:
-        assert value(client.submit(pow, 2, 10)) == 1024
+    # The second one is from `keys --add`.
+    for key in [keys / "client.key", *keys.glob("client-2.key")]:
+        with isthmus.Client(address, keys=key) as client:
+            assert value(client.submit(pow, 2, 10)) == 1024

@@ -132,6 +132,22 @@ def fill_failures(cluster: Cluster, client: isthmus.Client) -> None:
     client.queue("statuses").put([vars(each) for each in client.jobs()]).result()
 
 
+def fill_outage(cluster: Cluster, client: isthmus.Client) -> None:
+    """A journal also gets a backup beside it, while the last worker is busy."""
+    journal = cluster.directory.with_name("state")
+    for edition in BATCHES:
+        with doomed_worker(cluster, edition):
+            run_script("stored_outage.py", cluster.address, edition)
+            statuses = [each for each in client.jobs() if each.key.startswith(edition)]
+            reports = [(vars(each), vars(client.job(each.id).details())) for each in statuses]
+            client.queue(f"{edition}-reports").put(reports).result()
+            if edition == "in-the-log" and cluster.directory.name == "journal":
+                backup = [BINARY, "backup", "--state", journal, "--to", journal.with_name("backup")]
+                subprocess.run(backup, check=True, stdout=subprocess.DEVNULL)
+        if edition == "in-the-snapshot":
+            force_a_snapshot(cluster)
+
+
 def leave_a_suspended_task(cluster: Cluster, name: str) -> None:
     """Its client stays in the middle of a series of cancellations, for which there is no public call."""
     # It outlives its scheduler, and would keep this program waiting for another one.
@@ -184,6 +200,8 @@ def write(target: Path, folder: Path, work: Work) -> None:
             if store == "journal":
                 fill(cluster, str(folder / "state"), work)
                 shutil.copytree(folder / "state", target / "journal", ignore=shutil.ignore_patterns("pid"))
+                if (folder / "backup").exists():
+                    shutil.copytree(folder / "backup", target / "backup")
             else:
                 with redis_server(folder) as address:
                     fill(cluster, address, work)
@@ -238,6 +256,11 @@ def write_bindings(target: Path) -> None:
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
 
+def write_keys(target: Path) -> None:
+    for change in ([], ["--add", "client-2"]):
+        subprocess.run([BINARY, "keys", "--directory", target, *change], check=True, capture_output=True)
+
+
 def check_anonymous(folder: Path) -> None:
     # A name follows that of its field. Alone, a short one would also be found in random bytes.
     words = [f"host{platform.node()}", f'"{platform.node()}"', f"user{getpass.getuser()}"]
@@ -267,6 +290,7 @@ def main(commit: str) -> None:
         (target / "services", fill_services),
         (target / "code", fill_code),
         (target / "failures", fill_failures),
+        (target / "outage", fill_outage),
     ):
         with tempfile.TemporaryDirectory() as folder, mock.patch.dict(os.environ, LOGNAME="user"):
             write(place, Path(folder), work)
@@ -284,7 +308,7 @@ def main(commit: str) -> None:
     if not (swift := STORED / commit / "swift").exists():
         write_swift_result(swift)
     if not (keys := STORED / commit / "keys").exists():
-        subprocess.run([BINARY, "keys", "--directory", keys], check=True, capture_output=True)
+        write_keys(keys)
     check_anonymous(STORED / commit)
 
 
