@@ -102,7 +102,7 @@ extension Client {
         settings.name = try Self.checked(name ?? "batch-\(SessionID(randomUInt64()))")
         settings.purpose = .detached
         settings.origin = lease.session.id
-        return try await Client(settings, cluster: nil, owner: control.isEmpty ? nil : self)
+        return try await Client(settings, cluster: nil, owner: clusterOwner)
     }
 
     /// Returns a task for each task that is kept in a batch, in the order of their submission.

@@ -19,6 +19,7 @@ public final class Client: Sendable {
     let interpreter = ClientMutex<PythonInterpreter?>(nil)
     /// Keeps the embedded cluster of a detached client running.
     private let owner: Client?
+    private let hasStartedCluster: Bool
     /// The address of the scheduler, with which other clients can join the same cluster.
     public let address: String
     /// The control socket of an embedded cluster, for `isthmus status --control`; empty for other clusters.
@@ -34,11 +35,12 @@ public final class Client: Sendable {
         settings.shipment = settings.shipment.forNewSession()
         self.settings = settings
         self.owner = owner
+        hasStartedCluster = cluster != nil
         address = settings.address
         name = settings.name
         control = cluster?.control ?? owner?.control ?? ""
         dashboardURL = cluster?.dashboardURL ?? owner?.dashboardURL ?? ""
-        lease = try SessionLease(settings, cluster: cluster)
+        lease = try SessionLease(settings, cluster: cluster, owner: owner?.lease.session)
         let session = lease.session
         let problem = await withTaskCancellationHandler {
             await session.opened.value
@@ -54,6 +56,9 @@ public final class Client: Sendable {
             session.followPackages(in: settings.logger)
         }
     }
+
+    /// The client that has started the embedded cluster; nil for another cluster.
+    var clusterOwner: Client? { hasStartedCluster ? self : owner }
 
     /// What this client's accepted tasks and their outcomes survive.
     public var durability: Durability { lease.session.state.withLock { $0.durability } }

@@ -21,6 +21,8 @@ final class ClientLoop {
     private let settings: ClientSettings
     /// Nil without an embedded cluster. Its `endDescriptor` becomes readable when its process has ended.
     private let cluster: EmbeddedCluster?
+    /// The session of another client, whose embedded cluster this one uses. The cluster ends with it.
+    private let owner: ClientSession?
     private var poller: Poller
     private var requests: [ClientRequest] = []
     private var nextRequest = 0
@@ -62,11 +64,12 @@ final class ClientLoop {
 
     init(
         _ session: ClientSession, _ configuration: ConnectorConfiguration, _ settings: ClientSettings,
-        cluster: EmbeddedCluster?
+        cluster: EmbeddedCluster?, owner: ClientSession?
     ) throws(IsthmusError) {
         self.session = session
         self.configuration = configuration
         self.cluster = cluster
+        self.owner = owner
         self.settings = settings
         let now = MonotonicClock.now
         // A task's scheduler exists, so its silence is an outage.
@@ -232,6 +235,8 @@ final class ClientLoop {
     private func checkPatience(_ now: Instant) {
         if let closesBy {
             if connector.link.isDrained || now >= closesBy { end(.closed) }
+        } else if !connector.isEstablished, owner?.isOver == true {
+            lose("the embedded cluster has ended with the client that started it")
         } else if now >= patienceEnds {
             let trouble = (connector.trouble ?? lastRefusal).map { ": \($0)" } ?? ""
             lose("no connection to the scheduler at \(address)\(trouble)", endsWaits: true)
@@ -302,7 +307,7 @@ final class ClientLoop {
                 "tasks of a detached client were not accepted, and may never run",
                 metadata: ["batch": "\(settings.name)", "tasks": "\(session.unaccepted)", "why": "\(what)"])
         }
-        if mayRenew, renew(after: what, endsWaits: endsWaits) { return }
+        if mayRenew, owner?.isOver != true, renew(after: what, endsWaits: endsWaits) { return }
         session.end(error) {
             .sessionLost(
                 "\(what). Of this task is known: \($0.text). Make a new Client and submit it again",

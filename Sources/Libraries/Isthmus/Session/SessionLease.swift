@@ -42,7 +42,8 @@ final class SessionLease: Sendable {
         }
     }
 
-    init(_ settings: ClientSettings, cluster: EmbeddedCluster?) throws(IsthmusError) {
+    /// - Parameter owner: the session of another client, whose embedded cluster this one uses.
+    init(_ settings: ClientSettings, cluster: EmbeddedCluster?, owner: ClientSession?) throws(IsthmusError) {
         let configuration = try settings.configuration()
         let forwarder = OutputForwarder(settings)
         let isLocal = if case .ipc = configuration.addresses[0] { true } else { false }
@@ -54,7 +55,8 @@ final class SessionLease: Sendable {
                 OSThread(name: "isthmus-client") {
                     Self.$isOnLoop.withValue(true) {
                         do throws(IsthmusError) {
-                            try ClientLoop(session, configuration, settings, cluster: cluster).run()
+                            try ClientLoop(session, configuration, settings, cluster: cluster, owner: owner)
+                                .run()
                         } catch {
                             session.end(error)
                         }

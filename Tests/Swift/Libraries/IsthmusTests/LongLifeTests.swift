@@ -61,4 +61,15 @@ import Testing
         }
         await client.shutdown()
     }
+
+    @Test func `A detached client does not wait for an embedded cluster that was closed`() async throws {
+        let client = try await Client.makeEmbedded(
+            slots: 0, python: Build.python, binary: Build.binary, reconnectTimeout: nil, renewSession: true)
+        let detached = try await client.detached()
+        await client.close()
+        let error = await #expect(throws: IsthmusError.self) {
+            try await detached.submit(Self.recursionLimit, as: Int.self).value
+        }
+        #expect(error?.code == .sessionLost)
+    }
 }
