@@ -57,6 +57,24 @@ def test_a_rank_of_a_gang_finishes_and_nothing_of_ours_is_waited_for(tmp_path, m
     assert not caplog.messages
 
 
+def test_an_executor_that_asks_to_be_replaced_while_its_worker_ends_is_not_waited_for(caplog) -> None:
+    def spoil_the_executor():
+        from isthmus_bridge import cancellation
+
+        class Slow(list):
+            def __getitem__(self, place):
+                # The outcome is sent by now, and the client closes meanwhile.
+                time.sleep(1)
+                return "a_module"
+
+        cancellation.broken_imports = Slow([None])
+        raise ValueError
+
+    with Client(slots=1) as client:
+        assert isinstance(client.submit(spoil_the_executor).exception(WAIT), ValueError)
+    assert not caplog.messages
+
+
 def test_a_drained_worker_waits_for_its_executors(tmp_path) -> None:
     with Client(slots=1) as client:
         client.submit(unfinished.begin(), str(tmp_path)).result(WAIT)

@@ -82,6 +82,11 @@ extension WorkerLoop {
             // Unless it was retired, the core has to learn that it takes no further attempt.
             return absorb(.executorUnfit(process.index))
         }
+        if process.isEnding, process.failure == nil {
+            // It has not seen the request to end, and waits to be killed.
+            process.isEnding = false
+            return process.kill(because: text)
+        }
         if process.isEnding {
             process.cutOff = text
             return
