@@ -397,6 +397,8 @@ folder(
             dependencies: [
                 "IsthmusEmbedded", logging, lifecycle, signals,
             ], swiftSettings: settings, linkerSettings: staticRuntimes),
+        .executableTarget(
+            name: "RandomPrograms", dependencies: ["Isthmus", "IsthmusLifecycle"], swiftSettings: settings),
         // A link to the source of examples/three-engines.
         .executableTarget(
             name: "ThreeEngines", dependencies: ["IsthmusEmbedded"], swiftSettings: settings,

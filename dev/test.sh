@@ -17,7 +17,8 @@ suite=${1:-}
 shift
 case $suite in
 quick)
-    build=(--quick isthmus-local isthmus-executor DemoFunctions TestFunctions) products=.build/quick/debug
+    build=(--quick isthmus-local isthmus-executor DemoFunctions TestFunctions RandomPrograms)
+    products=.build/quick/debug
     export ISTHMUS_TEST_BUILD=quick
     [ -z "${LONG:-}" ] || { echo "The long tests need the whole build: make test-full LONG=1" >&2 && exit 2; }
     ;;
