@@ -18,18 +18,22 @@ RESOURCES = "isthmus_CEmbedded.resources"
 
 
 def deploy(folder):
+    folder.mkdir(exist_ok=True)
+    shutil.copy(RELEASE / "EmbeddedService", folder / "server")
+    add_resources(folder)
+    return folder / "server"
+
+
+def add_resources(folder):
     """The Python packages are those of the checkout, which may be newer than the build's copy."""
     import isthmus
     import isthmus_bridge
 
-    folder.mkdir(exist_ok=True)
-    shutil.copy(RELEASE / "EmbeddedService", folder / "server")
     for package in (isthmus, isthmus_bridge):
         assert (RELEASE / RESOURCES / package.__name__ / "__init__.py").is_file()
         shutil.copytree(
             package.__path__[0], folder / RESOURCES / package.__name__, ignore=shutil.ignore_patterns("bin")
         )
-    return folder / "server"
 
 
 def bare_python(folder, base=sys.executable):

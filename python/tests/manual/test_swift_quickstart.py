@@ -1,0 +1,137 @@
+"""The whole Swift programs of the README and the quickstart run, and print what their comments say.
+
+Each is the `main.swift` of an executable of its own. It is linked with the objects of the optimised build,
+because SwiftPM would compile all modules again for another package.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+import signal
+import subprocess
+import sys
+
+import pytest
+from kit.cluster import RELEASE, ROOT, descendants_of, eventually, is_alive
+from kit.servers import Server, add_resources, machine, runtime_folder
+
+# The tests share the compiler's cache of modules.
+pytestmark = pytest.mark.xdist_group("swift-quickstart")
+
+
+def blocks(page, language):
+    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / page).read_text(), re.DOTALL | re.MULTILINE)
+
+
+WHOLE = [
+    code
+    for page in ("README.md", "docs/quickstart.md")
+    for code in blocks(page, "swift")
+    if "import IsthmusEmbedded" in code
+]
+SERVER, *PROGRAMS = dict.fromkeys(WHOLE)
+SHOP = blocks("README.md", "python")[0]
+#: Between them, they link IsthmusEmbedded and Hummingbird.
+DONORS = ("EmbeddedService", "ServingBenchmark")
+
+
+@pytest.fixture(scope="module")
+def build(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("swift-quickstart")
+    add_resources(folder)
+    maps = [
+        *(path for path in RELEASE.glob("*.build/module.modulemap") if "-tool" not in path.parent.name),
+        *ROOT.glob("Sources/*/*/module.modulemap"),
+        *ROOT.glob(".build/checkouts/*/Sources/*/include/module.modulemap"),
+    ]
+
+    def build(code, name):
+        objects = {
+            path
+            for donor in (DONORS if "Hummingbird" in code else DONORS[:1])
+            for path in shlex.split((RELEASE / f"{donor}.product/Objects.LinkFileList").read_text())
+            if f"/{donor}." not in path
+        }
+        (folder / "main.swift").write_text(code)
+        command = [
+            *("swiftc", "-swift-version", "6", "-module-name", "Shop", "-o", name, "main.swift"),
+            *("-I", RELEASE / "Modules", "-module-cache-path", "cache", *sorted(objects)),
+            *(word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
+        ]
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        return folder / name
+
+    return build
+
+
+def test_the_programs_are_found():
+    assert "Hummingbird" in SERVER
+    assert len(PROGRAMS) >= 4
+
+
+@pytest.mark.parametrize("number", range(len(PROGRAMS)))
+def test_a_program_prints_what_its_comments_say(number, build, tmp_path):
+    comments = re.findall(r"^ *print\(.*\) +// (.*)", PROGRAMS[number], re.MULTILINE)
+    expected = [line for comment in comments for line in comment.split(", then ")]
+    program = build(PROGRAMS[number], f"program-{number}")
+    done = subprocess.run(
+        [program], cwd=tmp_path, env=machine(tmp_path, sys.executable), capture_output=True, text=True,
+        check=False,
+    )  # fmt: skip
+    assert expected
+    assert (done.returncode, done.stdout.splitlines()) == (0, expected), done.stderr
+
+
+@pytest.fixture(scope="module")
+def server_program(build):
+    return build(SERVER, "server")
+
+
+@pytest.fixture
+def start(server_program, tmp_path):
+    """The server has a network of its own, because its port is fixed."""
+    with runtime_folder() as own:
+
+        def start(module):
+            (tmp_path / "shop.py").write_text(module)
+            variables = machine(tmp_path, sys.executable) | own | {"TMPDIR": str(tmp_path)}
+            script = 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up && exec "$1"'
+            return Server(
+                server_program, tmp_path, variables, prefix=["unshare", "-rn", "sh", "-c", script, "sh"]
+            )
+
+        yield start
+
+
+def get(server, path):
+    """The status and the body of the answer."""
+    eventually(lambda: "Server started" in server.log or server.process.poll() is not None, "it listens")
+    script = (
+        "import http.client, sys\n"
+        "connection = http.client.HTTPConnection('127.0.0.1', 8080)\n"
+        "connection.request('GET', sys.argv[1])\n"
+        "answer = connection.getresponse()\n"
+        "print(answer.status, answer.read().decode(), end='')\n"
+    )
+    inside = ["nsenter", "--target", str(server.process.pid), "--user", "--net", "--preserve-credentials"]
+    return subprocess.check_output([*inside, sys.executable, "-c", script, path], text=True)
+
+
+@pytest.mark.needs("namespaces")
+def test_the_server_answers_and_ends_without_leaving_a_process(start):
+    with start(SHOP) as server:
+        assert [get(server, "/label/tea"), get(server, "/label/sand")] == ["200 drink", "200 other"]
+        processes = descendants_of(server.process.pid)
+        server.process.send_signal(signal.SIGTERM)
+        assert server.status() == 0
+        assert processes
+        assert not any(map(is_alive, processes))
+
+
+@pytest.mark.needs("namespaces")
+def test_the_server_logs_that_it_lacks_a_library(start):
+    with start("import a_missing_library\n" + SHOP) as server:
+        assert get(server, "/label/tea").startswith("500")
+        eventually(lambda: "No module named 'a_missing_library'" in server.log, "the cause is logged")
