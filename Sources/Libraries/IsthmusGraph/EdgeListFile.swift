@@ -1,11 +1,13 @@
 import FoundationEssentials
+import Isthmus
 
 extension Graph where ID: LosslessStringConvertible {
     /// Reads a text file with a source, a target and perhaps a weight on each line.
     ///
     /// The first edge decides whether tabs, semicolons, commas or spaces separate the fields. Whatever could
     /// be misread is an error with its line. Names such as "source" and "target" in a header decide the order
-    /// of the columns. Python's `isthmus.graph.read` knows more formats.
+    /// of the columns. A doubtful header, or a first edge that may be one, is logged as a warning. Python's
+    /// `isthmus.graph.read` knows more formats.
     ///
     /// - Parameters:
     ///   - path: the file, in UTF-8.
@@ -51,6 +53,7 @@ extension Graph where ID: LosslessStringConvertible {
         do { try reader.read(Array(data)) } catch {
             throw GraphError("\(path), line \(reader.line): \(error)")
         }
+        for doubt in reader.doubts { LibraryWarning.log("\(path), \(doubt)") }
         let counts = repeats == .sum && reader.weights.isEmpty
         let weights = counts ? Array(repeating: 1, count: reader.ends.count / 2) : reader.weights
         do {
@@ -71,6 +74,8 @@ private let separators = Array("\t;, ".utf8)
 private let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 /// The usual names of the first two columns.
 private let columnNames: Set = ["source target", "from to", "src dst", "node1 node2", "id1 id2", "head tail"]
+/// The number of edges whose ids decide whether a header is doubtful, as in Python.
+private let sampledEdges = 100
 private let elsewhere = "convert the file, for example with `isthmus.graph.read` in Python"
 
 private let unclearHeader = GraphError(
@@ -88,9 +93,11 @@ private struct EdgeListReader<ID: LosslessStringConvertible & Hashable> {
     /// The last comment above the edges, where NumPy and SNAP write the names of the columns.
     private var lastComment: (text: Bytes, line: Int)?
     /// From the first edge. A space stands for any run of spaces and tabs.
-    private var layout: (separator: UInt8, width: Int, columns: EdgeColumns)?
+    private var layout: (separator: UInt8, width: Int, columns: EdgeColumns, namesLine: Int?)?
     /// The first row, if it has been read as an edge although its fields are usual names of columns.
     private var possibleHeader: Int?
+    /// The line of the first edge, if it has only words and nothing says that the file has no header.
+    private var firstWords: Int?
 
     init(header: Bool?, wanted: WantedColumns?, comments: Bool, directed: Bool) {
         self.header = header
@@ -124,6 +131,33 @@ private struct EdgeListReader<ID: LosslessStringConvertible & Hashable> {
             line = possibleHeader
             throw unclearHeader
         }
+    }
+
+    /// The warnings about what has been read, each with its line.
+    var doubts: [String] {
+        guard let layout else { return [] }
+        let sample = Array(ends.prefix(2 * sampledEdges))
+        var found: [String] = []
+        if let doubt = layout.columns.doubt {
+            let sources = Set(stride(from: 0, to: sample.count, by: 2).map { sample[$0] })
+            let targets = stride(from: 1, to: sample.count, by: 2).map { sample[$0] }
+            if !doubt.isDispelledBySharedID || sources.isDisjoint(with: targets) {
+                found.append(
+                    "line \(layout.namesLine ?? 1): the edges are taken to lead from \"\(doubt.source)\" to "
+                        + "\"\(doubt.target)\", but one of these columns may hold no nodes, or their order "
+                        + "may be the reverse. Name the ends with `source:` and `target:`")
+            }
+        }
+        if let firstWords {
+            // Columns between spaces rarely have names, and then not those of nodes.
+            let recurs = !Set(ends.prefix(2)).isDisjoint(with: ends.dropFirst(2))
+            if layout.separator != space || !recurs {
+                found.append(
+                    "line \(firstWords): it is read as an edge, but may be the names of the columns. Pass "
+                        + "`header: true` or `header: false`")
+            }
+        }
+        return found
     }
 
     /// The last comment, if it has the names that the user has given and the first row lacks them.
@@ -167,15 +201,22 @@ private struct EdgeListReader<ID: LosslessStringConvertible & Hashable> {
             if columnNames.contains("\(edge[0]) \(edge[1])".lowercased()) { throw unclearHeader }
             if EdgeListHeader(edge).isWellKnown { possibleHeader = line }
         }
+        var namesLine: Int?
         if let row = headerRow ?? (header == nil ? lastComment : nil) {
             do {
-                columns = try namedColumns(in: row.text, above: edge, separator: separator) ?? columns
+                if let named = try namedColumns(in: row.text, above: edge, separator: separator) {
+                    columns = named
+                    namesLine = row.line
+                }
             } catch {
                 line = row.line
                 throw error
             }
         }
-        layout = (separator, edge.count, columns)
+        if header == nil, namesLine == nil, edge.allSatisfy({ Double($0)?.isFinite != true }) {
+            firstWords = line
+        }
+        layout = (separator, edge.count, columns, namesLine)
     }
 
     /// The columns that a header or a comment names; nil if it says nothing about them.

@@ -3,6 +3,15 @@ struct EdgeColumns: Equatable {
     var source = 0
     var target = 1
     var weight: Int?
+    var doubt: DoubtedEnds?
+}
+
+/// The names of two columns that are taken as the ends by their positions, although one may hold no nodes.
+struct DoubtedEnds: Equatable {
+    let source: String
+    let target: String
+    /// Whether the doubt ends if some id occurs in both columns.
+    let isDispelledBySharedID: Bool
 }
 
 /// The columns as the user has named them.
@@ -82,22 +91,31 @@ struct EdgeListHeader {
         return EdgeColumns(source: source, target: target)
     }
 
-    /// The first two columns beside the weights, unless a name says that they are something else.
+    /// The first two columns beside the weights, with a doubt if a name says that they are something else.
     private func endsByPosition(above edge: [String], directed: Bool) throws(GraphError) -> EdgeColumns {
         let free = names.indices.filter { !names[$0].isWeight }
         let named = free.first { names[$0].certainEnd != nil } ?? free.first { names[$0].end != nil }
         let missing = named.map { names[$0].end == .source ? "target" : "source" } ?? "source or target"
         let lacksColumn = refusal("the header has no column \(missing)")
         guard free.count >= 2 else { throw lacksColumn }
-        let ends = EdgeColumns(source: free[0], target: free[1])
+        var ends = EdgeColumns(source: free[0], target: free[1])
         let (first, second) = (names[ends.source], names[ends.target])
         let areAttributes = free.prefix(2).map { names[$0].isAttribute || isDate(edge[$0]) }
         // A pair of dates may be the two ends, but a date beside a named end describes the edge.
         let isDoubtful = first.end != nil || second.end != nil || ends != EdgeColumns()
-        if isDoubtful, areAttributes[0] != areAttributes[1] { throw lacksColumn }
-        if first.certainEnd != nil, first.certainEnd == second.certainEnd { throw lacksColumn }
-        if directed, first.certainEnd == .target || second.certainEnd == .source { throw lacksColumn }
+        let hasOneAttribute = areAttributes[0] != areAttributes[1]
+        // A table with only two columns has no other reading.
+        if names.count > 2, isDoubtful, hasOneAttribute { throw lacksColumn }
         if named == 2, ends == EdgeColumns(), names[2].certainEnd != nil { throw lacksColumn }
+        let isRepeated = first.certainEnd != nil && first.certainEnd == second.certainEnd
+        let isMisplaced = directed && (first.certainEnd == .target || second.certainEnd == .source)
+        let isContradicted = hasOneAttribute || isRepeated || isMisplaced
+        let hasCertainEnd = first.certainEnd != nil || second.certainEnd != nil
+        let hasOneEnd = hasCertainEnd && Set([first.end, second.end].compactMap { $0 }).count == 1
+        if isContradicted || hasOneEnd {
+            ends.doubt = DoubtedEnds(
+                source: first.text, target: second.text, isDispelledBySharedID: !isContradicted)
+        }
         return ends
     }
 

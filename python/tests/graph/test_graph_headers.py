@@ -18,7 +18,7 @@ from isthmus.graph._files.pieces import Piece, rows_in
 
 #: Swift's `GraphTests` reads the same cases.
 CASES = [
-    line.split(" => ")
+    [*line.split(" => "), ""][:3]
     for line in Path(__file__).with_name("edge_list_headers.txt").read_text().splitlines()
     if line and not line.startswith("#")
 ]
@@ -29,31 +29,41 @@ def first_edge(rows):
     return " ".join(map(str, [rows.sources[0], rows.targets[0], *weights]))
 
 
+def marked(rows, notes):
+    return first_edge(rows) + " warning" * any("the edges are taken to lead" in note.cause for note in notes)
+
+
 def of_file(path, **options):
-    rows, _ = next(iter(rows_in(Piece(layout_of(str(path), Options(**options))))))
-    return first_edge(rows)
+    layout = layout_of(str(path), Options(**options))
+    rows, _ = next(iter(rows_in(Piece(layout))))
+    return marked(rows, layout.notes)
 
 
-@pytest.mark.parametrize(("lines", "expected"), CASES)
-def test_a_header_decides_the_columns_in_every_kind_of_table(tmp_path, lines, expected):
+def of_table(table):
+    rows, _, notes = _rows(table, Wanted(), True)
+    return marked(rows, notes)
+
+
+@pytest.mark.parametrize(("lines", "expected", "warning"), CASES)
+def test_a_header_decides_the_columns_in_every_kind_of_table(tmp_path, lines, expected, warning):
     text = lines.replace("/", "\n")
     (tmp_path / "e.csv").write_text(text)
     frame = pd.read_csv(io.StringIO(text), sep=";" if ";" in text else ",")
     frame.to_parquet(tmp_path / "e.parquet")
     readers = [
         lambda: of_file(tmp_path / "e.csv", header=True),
-        lambda: first_edge(_rows(frame, Wanted(), True)[0]),
-        lambda: first_edge(_rows(frame.to_dict("records"), Wanted(), True)[0]),
+        lambda: of_table(frame),
+        lambda: of_table(frame.to_dict("records")),
         lambda: of_file(tmp_path / "e.parquet"),
     ]
     if "from" not in frame:  # A keyword cannot be the name of a field.
-        readers.append(lambda: first_edge(_rows(frame.itertuples(index=False), Wanted(), True)[0]))
+        readers.append(lambda: of_table(frame.itertuples(index=False)))
     for reader in readers:
         if expected.startswith("no column"):
             with pytest.raises(ValueError, match=f"the header has {expected}"):
                 reader()
         else:
-            assert reader() == expected
+            assert reader() == f"{expected} {warning}".strip()
 
 
 def test_names_in_a_comment_and_beside_remarks_count_too(tmp_path):
@@ -80,8 +90,11 @@ def test_what_was_read_rightly_is_still_read_and_doubts_are_warnings(cluster):
     for doubtful in ({"drug": ["a"], "target": ["b"]}, {"user": ["a"], "joined": ["2020-01-02"]}):
         with pytest.warns(GraphInputWarning, match="may hold no nodes"):
             assert len(from_edges(doubtful, client=cluster).edges()) == 1
+    with pytest.warns(GraphInputWarning, match="order may be the reverse"):
+        cited = from_edges({"article": ["a", "b"], "source": ["b", "c"]}, client=cluster)
+    assert cited.edges().to_list() == [("a", "b"), ("b", "c")]
     with pytest.raises(ValueError, match="no column target"):
-        from_edges({"source": ["a"], "joined": [dt.date(2020, 1, 2)]}, client=cluster)
+        from_edges({"source": ["a"], "weight": [1], "joined": [dt.date(2020, 1, 2)]}, client=cluster)
 
 
 def test_the_fields_of_named_tuples_count(cluster):

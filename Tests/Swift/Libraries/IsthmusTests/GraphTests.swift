@@ -130,9 +130,29 @@ import Testing
                 let refusal = Self.refusal { try Self.read(text, as: String.self, header: true) }
                 #expect(refusal.contains("line 1: the header has \(parts[1])."), "\(line)")
             } else {
-                let edge = try Self.firstEdge(Self.read(text, as: String.self, header: true))
+                let (edge, warnings) = try Self.firstEdgeAndWarnings(text, header: true)
                 #expect(edge.hasPrefix(parts[1]), "\(line)")
+                #expect(warnings.contains("line 1: the edges are taken") == (parts.count == 3), "\(line)")
             }
+        }
+    }
+
+    private static func firstEdgeAndWarnings(_ text: String, header: Bool?) throws -> (String, String) {
+        let warnings = Mutex("")
+        let observer: @Sendable (String) -> Void = { warning in warnings.withLock { $0 += warning } }
+        let graph = try LibraryWarning.$observer.withValue(observer) {
+            try read(text, as: String.self, header: header)
+        }
+        return (firstEdge(graph), warnings.withLock { $0 })
+    }
+
+    @Test func `A first edge that may be a header is reported`() throws {
+        for text in ["fan,idol\nann,bob", "word,synonym\nword,term", "fan idol\n1 2"] {
+            #expect(try Self.firstEdgeAndWarnings(text, header: nil).1.contains("line 1: it is read as an"))
+            #expect(try Self.firstEdgeAndWarnings(text, header: false).1 == "")
+        }
+        for text in ["ann bob\nbob cy", "1,2\n3,4", "ann,bob,0.5", "# source,target\nann,bob"] {
+            #expect(try Self.firstEdgeAndWarnings(text, header: nil).1 == "")
         }
     }
 

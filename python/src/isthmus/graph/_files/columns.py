@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from .._notes import Note
 from .limits import SHOWN_CHARACTERS, SHOWN_NAMES
-from .unnamed_ends import are_contradicted, are_doubtful, are_reversed, candidate, other_end
+from .unnamed_ends import are_doubtful, are_reversed, candidate, lack_an_end, other_end
 
 #: Gives the first values of the column at a position.
 FirstValues = Callable[[int], Iterable[Any]]
@@ -144,20 +144,21 @@ def choose(wanted: Wanted, names: Sequence[str] | None, width: int, first_values
     else:
         source, target = _ends(names, width, weight)
         if names is not None and (source, target) != known_ends(names):
-            source, target = ends_by_position(wanted, names, (source, target), first_values)
+            source, target = ends_by_position(names, (source, target), first_values)
     if len({source, target, weight}) < 3:
         raise ValueError("source, target and weight must be different columns")
     return Columns(source, target, weight)
 
 
 def ends_by_position(
-    wanted: Wanted, names: Sequence[str], ends: tuple[int, int], first_values: FirstValues
+    names: Sequence[str], ends: tuple[int, int], first_values: FirstValues
 ) -> tuple[int, int]:
-    """The two columns in the order that their names say. Raises `ValueError` if they say something else."""
+    """The two columns in the order that their names say. Raises `ValueError` if an end is missing."""
     first, second = (candidate(names[end], first_values(end)) for end in ends)
     if are_reversed([first.name, second.name]) and first.is_attribute == second.is_attribute:
         return ends[1], ends[0]
-    if are_contradicted(first, second, wanted.directed is not False):
+    # A table with only two columns has no other reading, so `doubted_ends` warns of it.
+    if lack_an_end(first, second) and sum(not INDEX.fullmatch(name) for name in names) > 2:
         raise _unclear(names, other_end([first.name, second.name]))
     return ends
 
@@ -170,11 +171,11 @@ def doubted_ends(
     if not names or wanted.source is not None or ends == known_ends(names):
         return ()
     first, second = (candidate(names[end], first_values(end)) for end in ends)
-    if not are_doubtful(first, second):
+    if not are_doubtful(first, second, wanted.directed is not False):
         return ()
     cause = (
         f"the edges are taken to lead from {shown(first.name)} to {shown(second.name)}, but one of these "
-        "columns may hold no nodes. Name the ends with source= and target="
+        "columns may hold no nodes, or their order may be the reverse. Name the ends with source= and target="
     )
     return (Note(cause, True, place),)
 

@@ -82,7 +82,7 @@ def _columns_of_tuples(frame: Frame, fields: list[str], wanted: Wanted) -> Colum
         wanted = Wanted(weight=2, directed=wanted.directed)
     source, target, weight = choose(wanted, None, frame.width, values)
     if wanted.source is None and not known_ends(fields):
-        source, target = ends_by_position(wanted, fields, (source, target), values)
+        source, target = ends_by_position(fields, (source, target), values)
     return Columns(source, target, weight)
 
 

@@ -103,7 +103,7 @@ def _columns(file: File, table: Table, filled: int, options: Options) -> Columns
     first_values = partial(_cells, table.body)
     try:
         if names and wanted.source is None and wanted.weight is None and _has_only_notes(table, filled):
-            return Columns(*ends_by_position(wanted, names, (0, 1), first_values), None)
+            return Columns(*ends_by_position(names, (0, 1), first_values), None)
         columns = choose(wanted, names, filled, first_values)
     except ValueError as error:
         raise file.error(first.number, str(error)) from None

@@ -48,21 +48,19 @@ def other_end(names: Sequence[str]) -> End | None:
     return "target" if "source" in named else "source"
 
 
-def are_contradicted(first: Candidate, second: Candidate, directed: bool) -> bool:
-    """Whether the header says that these are not the sources and the targets."""
-    ends = certain_end(first.name), certain_end(second.name)
+def lack_an_end(first: Candidate, second: Candidate) -> bool:
+    """Whether one of the two is named as an end, and the other describes the edges."""
     has_named_end = bool(likely_end(first.name) or likely_end(second.name))
     # A pair of dates may be the two ends, but a date beside a named end describes the edge.
-    if has_named_end and first.is_attribute != second.is_attribute:
-        return True
-    if ends[0] is not None and ends[0] == ends[1]:
-        return True
-    return directed and (ends[0] == "target" or ends[1] == "source")
+    return has_named_end and first.is_attribute != second.is_attribute
 
 
-def are_doubtful(first: Candidate, second: Candidate) -> bool:
-    """Whether one of the two may hold no nodes, although the header does not exclude it."""
-    if first.is_attribute != second.is_attribute:
+def are_doubtful(first: Candidate, second: Candidate, directed: bool) -> bool:
+    """Whether one of the two may hold no nodes, or their order may be the reverse."""
+    ends = certain_end(first.name), certain_end(second.name)
+    if first.is_attribute != second.is_attribute or (ends[0] is not None and ends[0] == ends[1]):
+        return True
+    if directed and (ends[0] == "target" or ends[1] == "source"):
         return True
     names = first.name, second.name
     has_one_end = any(map(certain_end, names)) and other_end(names) is not None
