@@ -1,4 +1,4 @@
-"""A result gives other libraries what networkx's dict gives them, or an error."""
+"""A result gives other libraries what networkx's dict gives them, or a warning."""
 
 from __future__ import annotations
 
@@ -62,10 +62,14 @@ def test_a_consumer_gets_what_a_dict_gives(ranks, name):
     assert repr(CONSUMERS[name](ranks)) == repr(CONSUMERS[name](ranks.to_dict()))
 
 
-@pytest.mark.parametrize("consumer", [np.array, np.mean, np.ones(3).__mul__, json.dumps])
-def test_the_ids_are_never_taken_as_numbers(ranks, consumer):
-    with pytest.raises(TypeError):
-        consumer(ranks)
+@pytest.mark.parametrize(
+    "consumer", [np.array, np.mean, np.ones(3).__mul__, lambda ids: np.isin([0, 5], ids)]
+)
+def test_numpy_takes_the_ids_with_a_warning(consumer):
+    ranks = Result(pa.table({"id": [7, 0, 1], "rank": VALUES}))
+    with pytest.warns(UserWarning, match="takes the ids of a result") as caught:
+        assert np.array_equal(consumer(ranks), consumer([7, 0, 1]))
+    assert {warning.filename for warning in caught} == {__file__}
 
 
 def test_a_result_is_still_a_table_and_a_selection():

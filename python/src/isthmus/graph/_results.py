@@ -7,8 +7,10 @@ import copy
 import html
 import operator
 import sys
+import warnings
 from collections.abc import ItemsView, Iterator, Mapping, Sequence, ValuesView
 from functools import cached_property
+from types import FrameType
 from typing import Any, Final, NoReturn
 
 import pyarrow as pa
@@ -205,17 +207,28 @@ class Result(Table, Mapping[Any, Any]):
 
     @property
     def __array_interface__(self) -> NoReturn:
-        """Raise `TypeError`, because NumPy would take the ids where the values may be meant.
+        """Warn, because NumPy goes on to take the ids, where the values may be meant.
 
         With `__array__` instead, pandas would no longer accept a result as the labels of an index.
         """
-        raise TypeError(
-            "a result maps ids to values, so it is no array: pass list(result.values()) for the values, or "
-            "list(result) for the ids"
-        )
+        level = 1
+        while _module_of(sys._getframe(level)).startswith("numpy") and sys._getframe(level).f_back:
+            level += 1
+        # pandas takes a result as a dict where it wants values, and converts only labels.
+        if not _module_of(sys._getframe(level)).startswith(("pandas.", "inspect", "pydoc", "rlcompleter")):
+            warnings.warn(
+                "NumPy takes the ids of a result, and not its values: pass list(result.values()) for the "
+                "values, or list(result) for the ids",
+                stacklevel=level + 1,
+            )
+        raise AttributeError("__array_interface__")
 
     def __getstate__(self) -> dict[str, Any]:
         return {name: value for name, value in vars(self).items() if name not in {"_by_id", "_lookups"}}
+
+
+def _module_of(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__"))
 
 
 def as_text(value: object) -> str:
