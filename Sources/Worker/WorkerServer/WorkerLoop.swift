@@ -120,7 +120,7 @@ package final class WorkerLoop {
     func run() throws(WorkerError) {
         defer {
             executors.killAll()
-            environments.folders.removeAll()
+            environments.removeFolders()
             parts.stop()
             mailbox?.close()
         }

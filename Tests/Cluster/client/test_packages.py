@@ -66,6 +66,23 @@ def failure(cluster, **arguments):
     return str(raised.value)
 
 
+def test_a_client_learns_that_a_file_of_the_worker_has_changed(tmp_path, caplog):
+    read = "(__import__('importlib.resources').resources.files('rates') / 'origin').read_text()"
+    with temporary_cluster() as cluster:
+        cluster.environment = settings(tmp_path / "wheels", tmp_path / "caches")
+        file = wheel(tmp_path / "wheels", "rates", "1", origin="old")
+        cluster.scheduler()
+        cluster.worker()
+        for _ in range(2):
+            assert value(cluster.client(packages=["rates"]), read) == "old"
+        assert "has changed" not in caplog.text
+        wheel(file.parent, "rates", "1", origin="new")
+        with cluster.client(packages=["rates"]) as client:
+            assert value(client, read) == "old"
+        assert f"{file.parent} has changed on a worker" in caplog.text
+        assert value(cluster.client(packages=["rates", "--refresh"]), read) == "new"
+
+
 def test_versions_run_side_by_side_and_keep_their_processes(standing):
     clients = [standing.client(packages=some) for some in (["numpy==0.1"], ["numpy==0.2"], [])]
     both = f"{VERSION}, __import__('os').getpid()"

@@ -218,6 +218,14 @@ def test_a_new_cluster_has_none_of_the_files_of_the_last(folder, tmp_path_factor
     eventually(lambda: not os.listdir(kept), "the workers have removed their folders")
 
 
+def test_files_that_end_with_the_folder_are_named_but_caches_are_not(folder, caplog):
+    with isthmus.Client(slots=1, working_dir=folder) as client:
+        value(client, "m('py_compile').compile('helper.py'), Path('.cache').touch()")
+        value(client, "Path('data/out.csv').touch(), Path('my model').touch(), os.mkdir('empty')")
+    [warning] = [message for message in caplog.messages if "files that tasks have written" in message]
+    assert warning.endswith("The files were: data/out.csv, my model")
+
+
 def test_the_folder_of_a_killed_worker_is_removed(tmp_path, monkeypatch):
     monkeypatch.setattr(folders, "ROOT", str(tmp_path))
     folders.write_for_worker("worker-living/1", {})

@@ -9,6 +9,8 @@ final class EnvironmentKeeper {
     private let child: ChildProcess
     private var unread: [UInt8] = []
     private(set) var hasEnded = false
+    /// Whether the environment was built from files of this machine, which may change.
+    var hasLocalFiles = false
 
     init(_ request: [UInt8], python: String, bridge: String) throws(PosixError) {
         let input = try FileDescriptor.memoryFile("isthmus packages")
@@ -25,6 +27,13 @@ final class EnvironmentKeeper {
     }
 
     var lastOutput: String { lastCleanLines(of: standardError) }
+
+    /// Asks it to compare its local files, and returns whether it will say `ready` again.
+    func askForComparison() -> Bool {
+        // A keeper that cannot be written to has ended, which `read` reports.
+        guard hasLocalFiles, case .bytes? = try? socket.write([UInt8(ascii: "?")]) else { return false }
+        return true
+    }
 
     /// The lines that have arrived, each as its first word and the rest.
     func read() -> [(word: String, text: String)] {

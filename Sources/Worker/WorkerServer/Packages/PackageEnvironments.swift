@@ -72,13 +72,18 @@ final class PackageEnvironments {
     // MARK: Sessions
 
     /// Notes what a session asks for.
-    func add(_ session: SessionID, row: SessionRow, to request: [UInt8]) {
+    /// - Parameter isNested: whether the session descends from another, as the client inside a task does.
+    func add(_ session: SessionID, row: SessionRow, isNested: Bool, to request: [UInt8]) {
         let environment = all.first { $0.request == request } ?? add(request)
         guard environment.sessions[row] == nil else { return }
         environment.sessions[row] = session
         environment.endsAt = .distantFuture
         // Whoever tries again may have mended the cause.
         if case .failed = environment.state { environment.state = .unbuilt }
+        // Attempts wait for the answer, so that even a short program gets the warning about a changed file.
+        if case .ready = environment.state, !isNested, environment.keeper?.askForComparison() == true {
+            environment.state = .building
+        }
         for note in environment.notes { tell([session], "note \(note)") }
     }
 
@@ -183,6 +188,7 @@ final class PackageEnvironments {
                 case "ready":
                     environment.folder = printed
                     settle(environment, as: .ready)
+                case "local": keeper.hasLocalFiles = true
                 // These are cleaned together, since a secret may go on in the next line.
                 case "error": environment.errors.append(printed)
                 case "note":

@@ -6,6 +6,8 @@ final class CodeFolders {
     static let variable = "ISTHMUS_CODE_DIR"
     /// Written after the shipped files, and with the same time as they.
     private static let lastFile = Array("complete".utf8)
+    /// More than a client may ship, so that a larger folder shows some of what tasks have added.
+    private static let searchedEntriesMax = 11_000
 
     let root: String
     private let name = "worker-" + String(randomUInt64(), radix: 16)
@@ -50,6 +52,28 @@ final class CodeFolders {
             return entry.modified == sent
                 && (entry.name == Self.lastFile || settings.files[entry.name] != nil)
         }
+    }
+
+    /// Some of the files that tasks have created or changed. Hidden ones and compiled modules are caches.
+    func writtenFiles(in folder: String, _ settings: ProcessSettings) -> [String] {
+        let path = "\(root)/\(folder)"
+        let slash = UInt8(ascii: "/")
+        let compiled = Array("__pycache__".utf8)
+        var files: [TreeEntry] = []
+        // The files are collected on the way, because a listing that reaches its limit returns nothing.
+        _ = listTree(path, countMax: Self.searchedEntriesMax) { entry in
+            let last = entry.name.split(separator: slash).last ?? []
+            if last.first == UInt8(ascii: ".") || last.elementsEqual(compiled) { return true }
+            if !entry.isFolder { files.append(entry) }
+            return false
+        }
+        let sent = files.first { $0.name == Self.lastFile }?.modified
+        guard fileExists("\(path)/\(String(decoding: Self.lastFile, as: UTF8.self))") else { return [] }
+        let written = files.filter { file in
+            let isNew = file.name != Self.lastFile && settings.files[file.name] == nil
+            return isNew || (sent != nil && file.modified != sent)
+        }
+        return written.map { String(decoding: $0.name.drop { $0 != slash }.dropFirst(), as: UTF8.self) }
     }
 
     /// Tasks may have written so much there that the worker must not wait for it.

@@ -14,6 +14,8 @@ import WorkerCore
 extension Limits {
     /// The sessions whose last restart a worker remembers. Another one costs one further restart.
     static let notedRestartsMax = 10_000
+    /// The number of files that the warning about a removed folder names.
+    static let namedWrittenFilesMax = 5
 }
 
 final class SessionEnvironments {
@@ -129,9 +131,29 @@ final class SessionEnvironments {
     func removeUnused(besides living: [ExecutorProcess]) {
         let running = Set(living.map(\.environment))
         for environment in all.values where environment.users.isEmpty && !running.contains(environment.id) {
+            warnOfWrittenFiles(in: environment)
             if let folder = environment.folder.take() { folders.remove(folder) }
             if environment.keepers.isEmpty { all[environment.id] = nil }
         }
+    }
+
+    /// The worker ends.
+    func removeFolders() {
+        for environment in all.values { warnOfWrittenFiles(in: environment) }
+        folders.removeAll()
+    }
+
+    private func warnOfWrittenFiles(in environment: Environment) {
+        guard let folder = environment.folder else { return }
+        let files = folders.writtenFiles(in: folder, environment.settings).sorted()
+        guard !files.isEmpty else { return }
+        let named = files.prefix(Limits.namedWrittenFilesMax).joined(separator: ", ")
+        let rest = files.count > Limits.namedWrittenFilesMax ? " and more" : ""
+        logger.warning(
+            """
+            files that tasks have written are removed with the copy of their client's folder. Return the \
+            results, or write them to an absolute path
+            """, metadata: ["files": "\(named)\(rest)"])
     }
 
     // MARK: Attempts and executors

@@ -10,7 +10,7 @@ extension WorkerLoop {
     func take(_ setup: CodeSetup, of session: SessionID, row: SessionRow) -> EnvironmentID {
         let (environment, replaced) = environments.take(setup, of: session, row: row)
         if let request = environments.settings(of: environment)?.packages {
-            packages.add(session, row: row, to: request)
+            packages.add(session, row: row, isNested: !setup.inherited.isEmpty, to: request)
         }
         replaceExecutors(of: replaced)
         return environment

@@ -6,7 +6,11 @@ input is a file with the client's request. Descriptor 3 is a socket to the worke
     note TEXT       something of the project is not used
     progress TEXT
     error TEXT      a line of the reason; the process ends after the last
+    local yes       files of this machine are used
     ready FOLDER    the virtual environment
+
+After `local`, the worker sends a byte when another client arrives. The answer is `ready` again, after a note
+if one of those files has changed.
 """
 
 from __future__ import annotations
@@ -14,6 +18,7 @@ from __future__ import annotations
 import contextlib
 import importlib.util
 import os
+import queue
 import signal
 import sys
 import threading
@@ -29,9 +34,10 @@ def _say(word: str, text: str) -> None:
         os.write(_WORKER, f"{word} {shown}\n".encode(errors="replace"))
 
 
-def _end_with_worker() -> None:
+def _end_with_worker(questions: queue.SimpleQueue[bytes]) -> None:
     with contextlib.suppress(OSError):
-        os.read(_WORKER, 1)
+        while question := os.read(_WORKER, 1):
+            questions.put(question)
     # This process leads a group, with uv and what that has started.
     os.killpg(os.getpid(), signal.SIGKILL)
 
@@ -51,16 +57,30 @@ def _main() -> None:
     from isthmus_bridge.packages import building, plans
 
     own_client.lend()
-    watcher = threading.Thread(target=_end_with_worker, daemon=True)
-    watcher.start()
+    questions: queue.SimpleQueue[bytes] = queue.SimpleQueue()
+    threading.Thread(target=_end_with_worker, args=(questions,), daemon=True).start()
     try:
         sys.stdin.buffer.seek(0)
         plan = plans.of(sys.stdin.buffer.read())
-        _say("ready", building.provide(plan, _say))
+        folder = building.provide(plan, _say)
+        stamps = building.local_stamps(plan)
     except (plans.PackagesError, OSError) as error:
         _say("error", str(error))
         return
-    watcher.join()
+    if stamps:
+        _say("local", "yes")
+    while True:
+        _say("ready", folder)
+        questions.get()
+        # The worker repeats each note to later clients.
+        for path, stamp in building.local_stamps(plan).items():
+            if stamps.get(path, stamp) != stamp:
+                del stamps[path]
+                _say(
+                    "note",
+                    f"{path} has changed on a worker, and tasks still use the packages that were installed "
+                    'before. Add "--refresh" to packages, or wait until no client has used them for 10 s',
+                )
 
 
 if __name__ == "__main__":

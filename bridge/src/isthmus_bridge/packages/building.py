@@ -13,7 +13,7 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from isthmus_bridge.base.oldest import OLDEST, numbers
 from isthmus_bridge.packages import bundle, local, origins, shadowed, tables
@@ -25,7 +25,7 @@ from isthmus_bridge.packages.running import Uv
 from isthmus_bridge.packages.settings import Settings, found_from
 from isthmus_bridge.packages.tree import Tree
 
-__all__ = ["provide"]
+__all__ = ["local_stamps", "provide"]
 
 _LENT: Final = ("isthmus", "isthmus_bridge", "cloudpickle", "zmq", "cryptography", "_cffi_backend")
 """What executors and the clients of tasks run on. Of the worker's packages, tasks see only these."""
@@ -69,6 +69,20 @@ def provide(plan: Plan, say: Callable[[str, str], None]) -> str:
     return str(entry.environment)
 
 
+def local_stamps(plan: Plan) -> dict[str, dict[str, Any]]:
+    """The state of each file, folder and index of this machine that the plan names."""
+    if bundle.FOLDER.exists():
+        return {}
+    tree = Tree(plan, Path("/client"))
+    Settings(tree)  # It adds its paths to those that the tree uses.
+    return _stamps(tree)
+
+
+def _stamps(tree: Tree) -> dict[str, dict[str, Any]]:
+    Requirements(tree)  # It adds its paths to those that the tree uses.
+    return {path: local.stamp(path, is_index=is_index) for path, is_index in tree.used.items()}
+
+
 def _provide_bundled(plan: Plan, lent: dict[str, str]) -> str:
     """A program that has brought its packages along installs none."""
     own = bundle.Bundle()
@@ -93,8 +107,7 @@ def _link(module: str, origin: str) -> tuple[str, str]:
 def _digest(tree: Tree, settings: Settings, lent: dict[str, str]) -> str:
     """Of all that uv reads on this machine."""
     plan = tree.plan
-    Requirements(tree)  # It adds its paths to those that the tree uses.
-    stamps = {path: local.stamp(path, is_index=is_index) for path, is_index in tree.used.items()}
+    stamps = _stamps(tree)
     archives = {path: one["archives"] for path, one in plan.stamps.items()}
     # Machines may share a home folder.
     machine = [os.path.realpath(sys.executable), sys.version, platform.machine(), platform.libc_ver()]

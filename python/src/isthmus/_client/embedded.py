@@ -42,6 +42,7 @@ _LOG_TAIL_BYTES: Final = 4_000
 _ERROR: Final = re.compile(r"^\S+ error ", re.MULTILINE)
 _DROPPED: Final = "tasks are dropped with the process of the task that submitted them"
 _UNCLEAN_END: Final = re.compile(r'\S+ warning \S+ an executor did not end cleanly .*?why=(".*")\n')
+_REMOVED_FILES: Final = re.compile(r'\S+ warning \S+ (files that tasks have written .*?) files="?(.*?)"?\n')
 #: The number of the system call, which is the same on x86-64 and on Arm.
 _PIDFD_OPEN: Final = 434
 
@@ -351,6 +352,9 @@ class Cluster:
             for found in filter(None, map(_UNCLEAN_END.fullmatch, log)):
                 why = json.loads(found[1])
                 logging.getLogger("isthmus").warning("an executor did not end cleanly: %s", why)
+            log.seek(0)
+            for found in filter(None, map(_REMOVED_FILES.fullmatch, log)):
+                logging.getLogger("isthmus").warning("%s. The files were: %s", *found.groups())
 
     def _give_up(self, words: str) -> None:
         message = f"the embedded cluster {words}{self.quoted_log()}"
