@@ -1,9 +1,10 @@
-"""`put` warns if executors may have an earlier state of a class that it sends."""
+"""The client warns if executors may have an earlier state of a class in the value of a future."""
 
 from __future__ import annotations
 
 import pytest
 from kit.cluster import DEADLINE_SECONDS as WAIT
+from kit.cluster import eventually
 
 SCRIPT = """
 factor = 2
@@ -34,3 +35,30 @@ def test_a_changed_class_in_a_value_of_put_is_reported_once(cluster, caplog, is_
     cluster.put(model())
     cluster.put(model())
     assert caplog.text.count("the class Model, or a global that its methods use, has changed") == 1
+
+
+@pytest.mark.parametrize("origin", ["put", "result"])
+@pytest.mark.parametrize("change", ["factor = 3", "Model.offset = 1"])
+def test_a_change_after_a_future_got_its_value_is_reported_once(cluster, caplog, origin, change):
+    script = {"__name__": "__main__"}
+    exec(SCRIPT, script)
+    model = script["Model"]
+    future = cluster.put(model()) if origin == "put" else cluster.submit(model)
+    assert predict(cluster, future) == 2
+    assert "has changed" not in caplog.text
+    exec(change, script)
+    eventually(
+        lambda: predict(cluster, future) and "has changed since it was sent" in caplog.text, "a warning"
+    )
+    predict(cluster, future)
+    assert caplog.text.count("has changed since it was sent") == 1
+
+
+def test_a_call_that_has_the_changed_class_itself_is_not_reported(cluster, caplog):
+    script = {"__name__": "__main__"}
+    exec(SCRIPT, script)
+    future = cluster.put(10)
+    for script["factor"] in range(4):
+        task = cluster.submit(lambda model, more: model.predict() + more, script["Model"](), future)
+        assert task.result(WAIT) == 10 + script["factor"]
+    assert "has changed" not in caplog.text

@@ -29,6 +29,7 @@ from typing import TYPE_CHECKING, Any, Final
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
 from isthmus_bridge.tasks.errors import FailedChunk, Failure, describe
+from isthmus_bridge.tasks.function_state import state_of
 from isthmus_bridge.values import columns, neutral
 
 if TYPE_CHECKING:
@@ -112,6 +113,7 @@ def _run(
     failure = None
     keeper = _Keeper(len(columns[0]) if columns else 0, is_neutral=is_neutral)
     safe, kept = keeper.safe, keeper.kept
+    state = state_of(function)
     # Not the built-in `map`, which would end silently if the function raises `StopIteration`.
     try:
         if len(columns) == 1:
@@ -126,6 +128,8 @@ def _run(
         raise
     except BaseException as error:
         failure = describe(error)
+    if state is not None:
+        state.check(function)
     if values and type(values[0]) is CoroutineType:
         return _awaited(function, values, failure, _Keeper(len(values), is_neutral=is_neutral))
     return _ended(function, values, failure)

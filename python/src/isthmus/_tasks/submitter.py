@@ -24,6 +24,8 @@ from .._session.task_table import set_label
 from .._session.threads.engine import Engine
 from .._session.threads.subtasks import running_attempt
 from .._transport import memory, segments
+from .._values.pickling import sent_classes
+from .._values.pickling.changed_classes import ChangedClasses
 from .._values.pickling.diagnosis import is_out_of_stack, not_serializable, too_large_part
 from .._values.pickling.handles import HandleError
 from .._values.pickling.packing import PROTOCOL, pack, pack_futures, registered, too_large, with_context
@@ -59,7 +61,7 @@ class Submitter:
     """Converts calls to tasks of one session. Whatever has it reaches the rest through `engine`."""
 
     __slots__ = (
-        "_actors", "_by_name", "_cached", "_known", "_ledger", "_merged", "_number", "_outbox",
+        "_actors", "_by_name", "_cached", "_classes", "_known", "_ledger", "_merged", "_number", "_outbox",
         "_outbox_lock", "_registered", "_running", "_snapshot", "_table", "definitions", "engine",
         "initializer",
     )  # fmt: skip
@@ -81,6 +83,7 @@ class Submitter:
         #: The modules whose functions are sent by value, as of the time when the functions were defined.
         self._registered = frozenset(registered)
         self._cached: Any = None
+        self._classes = sent_classes.listeners[id(engine)] = ChangedClasses()
         self._actors: ActorCalls | None = None
         #: The Python initializer of the session, with its arguments.
         self.initializer: tuple[Any, ...] = ()
@@ -157,6 +160,8 @@ class Submitter:
             outbox, ledger = self._outbox, self._ledger
             kept: Any = "detached" if ledger.detached else data
             if dependencies:
+                if self._classes.sent:
+                    self._classes.check()
                 find = ledger.kept.inputs.get
                 kept = (kept, find(dependencies[0])) if links == 1 else (kept, *map(find, dependencies))
             credit = ledger.credit
@@ -270,6 +275,8 @@ class Submitter:
             )
         if 0 in dependencies:
             return self.failed(CancelledError("a future among its arguments was cancelled"), late)
+        if dependencies and self._classes.sent and kind == wire.KIND_PYTHON:
+            self._classes.check()
         outbox, ledger = self._outbox, self._ledger
         future: Future[Any] | None = None
         try:
