@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
@@ -11,6 +12,7 @@ from numpy.typing import NDArray
 
 from isthmus_bridge.base import machine
 
+from . import _limits as limits
 from . import _tables as tables
 from ._layers import Extent, Part
 from ._times import Time
@@ -63,6 +65,8 @@ class Piece:
     places: Mapping[Any, int] = field(default_factory=dict)
     #: The result of `read` for a table in this process, which is converted only once.
     ready: Part | None = None
+    #: What `checksums` gave when `ready` was made.
+    first_checksums: Mapping[Any, int] = field(default_factory=dict)
 
     def _table(self, *, rows: bool) -> Any:
         columns = self.columns
@@ -85,6 +89,22 @@ class Piece:
         return np.array([self.places.get(one, -1) for one in (*coded.values, None)], np.int32).take(
             coded.codes
         )
+
+    def checksums(self) -> dict[Any, int]:
+        """A checksum of each named column that NumPy holds. Others are immutable, or have been copied."""
+        table, found = self._table(rows=False), {}
+        for name in self.columns.named:
+            column = table[name]
+            column = getattr(getattr(column, "array", column), "codes", column)
+            if isinstance(getattr(column, "dtype", None), np.dtype):
+                step = len(column) // limits.COMPARED_ROWS_MAX + 1
+                found[name] = zlib.crc32(np.asarray(column)[::step].tobytes())
+        return found
+
+    def modified_columns(self) -> list[Any]:
+        """The columns of a table in this process that have changed since they were read."""
+        now = self.checksums() if self.first_checksums else {}
+        return [name for name, before in self.first_checksums.items() if now.get(name) != before]
 
     def with_places(self, places: Mapping[Any, int]) -> Piece:
         """The piece, once the categories of the whole layer are known."""

@@ -148,7 +148,10 @@ def find(data: Any, columns: Columns, client: AnyClient | None) -> Found:
     else:
         client, looks = None, [piece.survey() for piece in pieces]
         surveys = [found for found, _ in looks]
-        pieces = [replace(piece, ready=part) for piece, (_, part) in zip(pieces, looks, strict=True)]
+        pieces = [
+            replace(piece, ready=part, first_checksums={} if piece.is_file else piece.checksums())
+            for piece, (_, part) in zip(pieces, looks, strict=True)
+        ]
     categories, sizes = _categories(surveys, columns.by)
     if columns.by is not None:
         places = {value: place for place, value in enumerate(categories)}

@@ -1,0 +1,47 @@
+"""A scene shows its table as it was, or warns."""
+
+from __future__ import annotations
+
+import warnings
+
+import numpy as np
+import pandas as pd
+import pytest
+
+from isthmus import viz
+
+
+def columns(rows=4):
+    return {"x": np.arange(float(rows)), "y": np.arange(rows), "fare": np.ones(rows)}
+
+
+@pytest.mark.parametrize("name", ["x", "y", "fare"])
+@pytest.mark.parametrize("draw", ["aggregate", "image"])
+def test_a_modified_array_is_reported(name, draw):
+    table = columns()
+    drawn = getattr(viz.points(table, sum="fare"), draw)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        drawn(64, 64)
+    table[name][2] = 100
+    with pytest.warns(UserWarning, match=f"the column '{name}' has been modified"):
+        drawn(64, 64)
+
+
+def test_a_large_table_is_compared_too():
+    table = columns(200_000)
+    scene = viz.points(table)
+    table["x"] *= 2
+    with pytest.warns(UserWarning, match="has been modified"):
+        scene.aggregate(4, 4)
+
+
+@pytest.mark.parametrize(("name", "value"), [("x", 100.0), ("kind", "bus")])
+def test_a_modified_frame_keeps_its_picture_or_is_reported(name, value):
+    frame = pd.DataFrame(columns() | {"kind": pd.Categorical(["bus", "bus", "car", "car"])})
+    scene = viz.points(frame, by="kind")
+    before = scene.aggregate(4, 4)
+    frame.loc[2, name] = value
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        assert np.array_equal(scene.aggregate(4, 4), before) or "modified" in str(caught[0].message)
