@@ -17,7 +17,7 @@ PYTHON_SPELLING = re.compile(
 OTHERS = ("has results of an older release", "asyncio.to_thread", "Ray refuses its options", "\nimport os")
 OTHERS += ("run_name=",)
 #: These name arguments of Dask, or concern objects that only a Python client can submit.
-OTHERS += ('scheduler="threads"', "Pass lock=False", "this task runs outside of Ray")
+OTHERS += ('scheduler="threads"', "Pass lock=False", "this task runs outside of Ray", "Leave out text=True")
 
 
 def texts() -> Iterator[str]:
