@@ -309,3 +309,19 @@ def test_a_call_warns_while_another_waits_for_a_closure_inside_a_block(unwarned,
         swift.run("db.execute('select 1')", task=2)
     swift.answer(call)
     assert swift.errors.count(OVERLAP) == count
+
+
+@pytest.mark.parametrize(("task", "count"), [(1, 0), (2, 1)])
+def test_a_call_before_the_block_of_a_manager_that_has_taken_effect_warns(unwarned, task, count):
+    swift = unwarned
+    # It has the name of PyTorch's class, because most of these interpreters have no packages.
+    swift.run("class set_grad_enabled(contextlib.nullcontext): __module__ = 'torch'")
+    swift.send(NAMES, "eval", "set_grad_enabled()", flags=0)
+    manager = swift.last
+    swift.run("pass", task=task)
+    assert swift.errors == ""
+    swift.send(VERBS, "Context", ["object", manager], manager, next(swift.numbers), [[0]], flags=HAS_PLACES)
+    context = swift.last
+    swift.send(context, "enter", flags=0)
+    swift.send(context, "leave", None)
+    assert swift.errors.count(OVERLAP) == count

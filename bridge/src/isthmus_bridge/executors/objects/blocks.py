@@ -27,8 +27,6 @@ if TYPE_CHECKING:
 
     from isthmus_bridge.executors.objects.runners import Runner
 
-#: These change their settings when they are made, and may be left twice.
-_EAGER = {"torch.set_grad_enabled", "joblib.parallel_config", "joblib.parallel_backend", "dask.set"}
 #: These keep the settings of a thread in compiled code that `settings` does not know.
 _NOT_ISOLATED = {"jax", "tensorflow", "mlx"}
 
@@ -46,6 +44,7 @@ class Context:
         if not all(hasattr(type(manager), name) for name in names):
             raise TypeError(f"an object of type {type(manager).__name__} is not a context manager")
         locks.install()
+        overlaps.note_entry(entry)
         # The guard of a lock must see `__enter__` at the time of the entry, and in the scope of the block.
         self._enter: Callable[[], Any] = lambda: getattr(manager, names[0])()
         self._leave = getattr(manager, names[1])
@@ -66,7 +65,7 @@ class Context:
         # A lock waits for the other task, and an asynchronous manager may do so.
         if self._shared_name and self._lock is None and not self._is_asynchronous:
             overlaps.note_call()
-        own = self._take_back() if f"{package}.{type(self._manager).__name__}" in _EAGER else []
+        own = self._take_back() if overlaps.is_eager(type(self._manager)) else []
         self._is_open = True
         if self._number and scopes.is_main_thread():
             self._scope = scopes.Scope(self._number, self._outer)

@@ -224,6 +224,8 @@ class _Request:
             return locks.acquire(owner, self._caller, args, kwargs)
         if (len(scopes.opened) > 1 or overlaps.with_modes) and not _only_prepares(function, owner):
             overlaps.note_call()
+        if overlaps.unentered and not _only_prepares(function, owner):
+            overlaps.note_caller(self._caller)
         if (args or kwargs) and not is_verb and type(function) is not BuiltinFunctionType:
             args, kwargs = (
                 _bind_around(handles, function, args, kwargs)
@@ -240,6 +242,8 @@ class _Request:
 
     def _result(self, function: Any, value: Any) -> Any:
         flags = self.flags
+        if type(value).__name__ in overlaps.EAGER and overlaps.is_eager(type(value)):
+            overlaps.unentered[self.number] = self._caller, scopes.present()
         if not hasattr(type(value), "__await__"):
             return value
         if not awaitables.is_awaited_at_once(value, function):

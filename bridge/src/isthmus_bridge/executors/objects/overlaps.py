@@ -14,7 +14,7 @@ import sys
 import warnings
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.executors.objects import scopes, settings
+from isthmus_bridge.executors.objects import running_loop, scopes, settings, table
 from isthmus_bridge.executors.objects.limits import WITH_PLACES_KEPT_MAX
 
 if TYPE_CHECKING:
@@ -26,6 +26,20 @@ _ISOLATED = (
     # `withEventLoop` enters it.
     "contextlib.AsyncExitStack",
 )  # fmt: skip
+
+EAGER = {
+    "set_grad_enabled": "torch",
+    "parallel_config": "joblib",
+    "parallel_backend": "joblib",
+    "set": "dask",
+}
+"""The classes of managers that change their settings when they are made, and may be left twice."""
+
+unentered: dict[int, tuple[int, scopes.Scope]] = {}
+"""The handles of such managers whose `with` has not begun, with the task and scope that made them."""
+
+_seen_early: set[int] = set()
+"""Those handles after another task has made a call. Without a `with`, the setting was meant for all."""
 
 watched: dict[scopes.Scope, str] = {}
 """The open blocks that other tasks could disturb, and the names of their managers."""
@@ -41,6 +55,10 @@ _IN_TRANSACTION = (
     "task its own client.makeInterpreter()"
 )
 _IN_MODE = "the call runs in that mode too. Enter the mode with Swift's `with` around the coroutine's call"
+_BEFORE_BLOCK = (
+    "the call ran with that setting too. Make and enter such a manager inside `lock.with { ... }` on a "
+    "threading.RLock that all tasks use, or choose one that waits for its `with`, such as torch.no_grad()"
+)
 
 
 class CoroutineModes:
@@ -73,6 +91,31 @@ def name_if_shared(maker: Any) -> str | None:
         return None
     name = f"{getattr(maker, '__module__', '')}.{getattr(maker, '__qualname__', 'a context manager')}"
     return None if any(f"{name}.".startswith(f"{one}.") for one in _ISOLATED) else name
+
+
+def is_eager(kind: type) -> bool:
+    """Whether a manager of this class takes effect before it is entered."""
+    return EAGER.get(kind.__name__) == running_loop.package_of(kind)
+
+
+def note_caller(caller: int) -> None:
+    """This Swift task is about to run code, which sees what the managers in `unentered` have set."""
+    chain = scopes.present().chain()
+    _seen_early.intersection_update([one for one in _seen_early if one in table.objects])
+    for handle, (maker, scope) in list(unentered.items()):
+        if handle not in table.objects:
+            unentered.pop(handle, None)
+        elif caller != maker and scope in chain:
+            unentered.pop(handle, None)
+            _seen_early.add(handle)
+
+
+def note_entry(handle: int) -> None:
+    """The manager of this handle is about to be entered, so its setting was meant only for the block."""
+    unentered.pop(handle, None)
+    if handle in _seen_early and "early" not in _warned:
+        name = type(table.objects.get(handle)).__name__
+        _warn("early", f"another task had made a manager {name}, but not entered it yet", _BEFORE_BLOCK)
 
 
 def note_call() -> None:

@@ -16,7 +16,7 @@ from isthmus_bridge.executors.objects import table
 from isthmus_bridge.executors.objects.awaiting import cleanups
 from isthmus_bridge.executors.objects.closures import stack
 from isthmus_bridge.executors.objects.locks import acquired
-from isthmus_bridge.executors.objects.overlaps import with_modes
+from isthmus_bridge.executors.objects.overlaps import unentered, with_modes
 from isthmus_bridge.executors.objects.scopes import opened
 from isthmus_bridge.executors.objects.table import entered, failures, objects, released, unused, when_freed
 from isthmus_bridge.values import hints
@@ -35,7 +35,9 @@ function if it takes these as they are, False if it does not, and None after the
 
 def find(words: list[int], names: Any, args: Sequence[Any]) -> Any:  # noqa: PLR0912 - calls take time
     """Do the releases and the lookup of a short request, and return its function. None for other requests."""
-    if stack.is_used or unused or failures or cleanups or acquired or with_modes or len(opened) > 1:
+    if stack.is_used or unused or failures or cleanups or acquired or len(opened) > 1:
+        return None
+    if with_modes or unentered:
         return None
     if type(names) is str and words[5] and words[2] == words[6] and words[2] not in objects:
         owner, name, end = objects.get(words[7]), names, 9
