@@ -21,10 +21,10 @@ def kinds():
 @pytest.mark.timeout(900)
 def test_random_programs_end_rightly(first):
     done = Counter()
-    for seed in range(first, first + 12):
+    for seed in range(first, first + len(kinds())):
         done += programs.play(seed, RELEASE / "RandomPrograms", BINARY)
     assert {step.split()[0] for step in done} == {"create", "use", "cancel", "close"}
-    assert len({kind for kind in kinds() if done[f"use {kind}"]}) >= len(kinds()) / 2
+    assert {step.split()[1] for step in done if step.startswith("use ")} == kinds()
 
 
 @pytest.mark.parametrize(

@@ -43,7 +43,7 @@ private let patience = Duration.milliseconds(20)
 enum Kind: String, CaseIterable {
     case task, swiftTask, command, largeValue, graph, map, stream, actor, swiftActor, pool, servingPool
     case poolCall, poolStream, object, closure, interpreter, queue, message, topic, lock, event, cache, job
-    case schedule, detached
+    case schedule, detached, attached, block, coroutine
 
     /// - Parameter number: no other step has it.
     func make(_ client: Client, _ number: Int) async throws -> Handle {
@@ -79,6 +79,9 @@ enum Kind: String, CaseIterable {
         case .job: try await Self.job(client, number)
         case .schedule: try await Self.schedule(client, number)
         case .detached: try await Self.detached(client, number)
+        case .attached: try await Self.attached(client, number)
+        case .block: try await Self.block(client, number)
+        case .coroutine: try await Self.coroutine(client)
         }
     }
 }
@@ -156,6 +159,13 @@ extension Kind {
             await detached.shutdown()
         }
     }
+
+    private static func attached(_ client: Client, _ number: Int) async throws -> Handle {
+        let detached = try await client.detached(name: "batch-\(number)")
+        _ = try await detached.submit(python("double"), number, 0.02, as: Int.self)
+        try await detached.flush()
+        return handle(try await client.attach("batch-\(number)")[0], 2 * number, client)
+    }
 }
 
 // MARK: Actors and pools
@@ -229,6 +239,16 @@ extension Kind {
     private static func interpreter(_ client: Client, _ number: Int) async throws -> Handle {
         let python = client.makeInterpreter()
         return try await object(python, number) { await python.close() }
+    }
+
+    private static func block(_ client: Client, _ number: Int) async throws -> Handle {
+        let manager = try await client.python.import("contextlib").nullcontext(number)
+        return Handle { _ in try await manager.with { expect(try await $0.value(), number) } }
+    }
+
+    private static func coroutine(_ client: Client) async throws -> Handle {
+        let asyncio = try await client.python.import("asyncio")
+        return Handle { number in expect(try await asyncio.sleep(0.005, number).value(), number) }
     }
 
     /// Python keeps the closure, which has the last handle of a task.

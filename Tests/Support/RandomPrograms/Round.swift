@@ -24,9 +24,9 @@ final class Round: Sendable {
     /// Whether any step may fail, because the client's tasks were cancelled, or its session has ended.
     private let isDisturbed = Atomic(false)
 
-    init(_ random: inout SeededRandom) {
+    init(beginningWith first: Kind, _ random: inout SeededRandom) {
         ending = random.pick(Ending.allCases)
-        kinds = (0..<4).map { _ in random.pick(Kind.allCases) }
+        kinds = [first] + (0..<3).map { _ in random.pick(Kind.allCases) }
         seeds = (0...random.pick([1, 2, 3])).map { _ in random.next() }
         restartsCluster = random.next() % 4 == 0
     }
@@ -82,6 +82,11 @@ final class Round: Sendable {
     }
 
     private func call(_ client: Client) async {
+        await step("use \(kinds[0])", 0, of: nil, cancelledAfter: nil) { [kind = kinds[0]] in
+            let handle = try await kind.make(client, 2_000)
+            self.handles.withLock { $0.append((kind, handle)) }
+            try await handle.use(2_003)
+        }
         await withDiscardingTaskGroup { group in
             for seed in seeds.dropLast() { group.addTask { await self.steps(seed, count: 12, client) } }
         }

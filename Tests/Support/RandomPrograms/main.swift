@@ -20,5 +20,8 @@ guard CommandLine.arguments.count == 2, let seed = UInt64(CommandLine.arguments[
 }
 var random = SeededRandom(seed)
 // What one client leaves behind must not harm the next.
-for _ in 0..<Int.random(in: 1...2, using: &random) { try await Round(&random).play() }
+for _ in 0..<Int.random(in: 1...2, using: &random) {
+    // So a run of consecutive seeds uses every kind.
+    try await Round(beginningWith: Kind.allCases[Int(seed % UInt64(Kind.allCases.count))], &random).play()
+}
 say("ended")
