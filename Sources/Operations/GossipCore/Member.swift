@@ -63,7 +63,7 @@ package struct Profile: Hashable, Sendable {
     /// Where a scheduler accepts workers, separated by commas.
     package let addresses: String
 
-    /// Texts that are too long for a packet are cut.
+    /// Texts that are too long for a packet are cut, and end in an ellipsis.
     package init(
         _ role: Role, at endpoint: Endpoint, name: String, version: String, offer: String, addresses: String
     ) {
@@ -73,9 +73,11 @@ package struct Profile: Hashable, Sendable {
     }
 
     private static func cut(_ text: String) -> String {
+        guard text.utf8.count > UInt8.max else { return text }
+        let ellipsis = "…"
         var text = text
-        while text.utf8.count > UInt8.max { text.unicodeScalars.removeLast() }
-        return text
+        while text.utf8.count + ellipsis.utf8.count > UInt8.max { text.unicodeScalars.removeLast() }
+        return text + ellipsis
     }
 }
 

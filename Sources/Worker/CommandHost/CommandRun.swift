@@ -17,12 +17,17 @@ struct CommandRun: ~Copyable {
     var showsOutput = false
     private(set) var output: [UInt8] = []
     private var errors: [UInt8] = []
+    private var droppedErrorBytes = 0
     private let outputPipe: OutputPipe
     private let errorPipe: OutputPipe
     private var tree: ProcessTree
     private var piece = [UInt8](repeating: 0, count: Limits.commandReadBytes)
 
-    var lastErrors: [UInt8] { Array(errors.suffix(Limits.commandErrorBytesMax)) }
+    /// The end of standard error, after a line that says so if that is not all.
+    var lastErrors: [UInt8] {
+        let kept = errors.suffix(Limits.commandErrorBytesMax)
+        return OutputPiece.note(missing: droppedErrorBytes + errors.count - kept.count) + Array(kept)
+    }
 
     init(_ invocation: Invocation, path: [UInt8]) throws(PosixError) {
         // With a file, nobody waits for a program that does not read its input.
@@ -102,7 +107,11 @@ struct CommandRun: ~Copyable {
         try Self.read(errorPipe, through: &piece, into: &errors)
         // It is also the output of the task, which its client can follow.
         if errors.count > known { StandardStream.error.write(Array(errors[known...])) }
-        if errors.count > 2 * Limits.commandErrorBytesMax { errors = lastErrors }
+        if errors.count > 2 * Limits.commandErrorBytesMax {
+            let dropped = errors.count - Limits.commandErrorBytesMax
+            errors.removeFirst(dropped)
+            droppedErrorBytes += dropped
+        }
     }
 
     private static func read(

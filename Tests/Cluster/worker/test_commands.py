@@ -94,7 +94,10 @@ def test_a_failure_has_the_status_and_the_end_of_standard_error(client):
         assert error.stderr.endswith("500000\nlast")
     assert future.output.stderr.endswith("500000\nlast\n")
     done = client.submit(shell(script, check=False)).result()
-    assert (done.returncode, len(done.stderr)) == (3, 1 << 20)
+    note, _, kept = done.stderr.partition(b"\n")
+    missing = sum(len(f"{number}\n") for number in range(1, 500_001)) + len("last\n") - (1 << 20)
+    assert (done.returncode, len(kept)) == (3, 1 << 20)
+    assert note.decode() == f"[{missing} bytes before this were not kept]"
 
 
 def test_a_script_that_signals_its_group_does_not_end_its_executor(client):

@@ -116,6 +116,7 @@ import VirtualGossip
         var packet = Packet(.news, from: 1, to: 2)
         (packet.claims, packet.members) = ([claim, claim], [Member(claim, profile)])
         #expect(profile.name.count == 85 && packet.bytes <= Limits.gossipPacketBytesMax)
+        #expect(profile.name.last == "…")
     }
 }
 
