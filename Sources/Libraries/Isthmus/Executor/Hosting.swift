@@ -115,7 +115,7 @@ private final class ConcurrentGuests: Sendable {
                     self.finish(
                         ticket,
                         SwiftExecutor.ending(result, stopped: stop, isChunked: call.isChunked).noting(
-                            call.cached?.detail))
+                            call.detail))
                 })
         }
         return next

@@ -31,6 +31,8 @@ final class SwiftExecutor: Sendable {
         /// Whether the function is called once per row of its argument.
         let isChunked: Bool
         var caching: ResultCaching?
+        /// Whether its outcomes say that the executable has been replaced.
+        var checksBuild = false
     }
 
     /// What the worker has told this executor about sessions and devices.
@@ -54,7 +56,11 @@ final class SwiftExecutor: Sendable {
         let arguments: CallArguments
         let actor: (any HostedActor)?
         let cached: CachedCall?
+        let checksBuild: Bool
         let arrival: Arrival?
+
+        /// For the outcome, once the call has ended.
+        var detail: String? { checksBuild ? ReplacedBuild.warning : cached?.detail }
 
         /// - Parameter entered: see `HostedActor.call`.
         func run(entered: @Sendable () -> Void = {}) async throws -> NeutralValue {
@@ -156,7 +162,8 @@ final class SwiftExecutor: Sendable {
         return try? value["name"]?.string.map {
             Definition(
                 name: $0, isChunked: value["chunks"] == .bool(true),
-                caching: try value["cache"]?.decoded(as: ResultCaching.self))
+                caching: try value["cache"]?.decoded(as: ResultCaching.self),
+                checksBuild: value["check_build"] == .bool(true))
         }
     }
 
@@ -169,7 +176,7 @@ final class SwiftExecutor: Sendable {
             let result = perform(context) { try await call.run() }
             BufferedOutput.flush()
             return Self.ending(result, stopped: channel.takeStop(), isChunked: call.isChunked).noting(
-                call.cached?.detail)
+                call.detail)
         }
     }
 
@@ -212,6 +219,7 @@ final class SwiftExecutor: Sendable {
                 cached: definition.caching.map {
                     CachedCall(function, $0, initializer: known.initializers[session] ?? .null)
                 },
+                checksBuild: definition.checksBuild,
                 arrival: decoder.envelope?.arrival(
                     at: definition.name, task: attempt.attempt.task.description,
                     attempt: Int(attempt.attempt.number))))
