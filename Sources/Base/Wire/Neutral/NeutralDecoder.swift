@@ -32,6 +32,12 @@ extension NeutralError {
     }
 }
 
+/// The entries of the map that a decoder reads; nil for other values, and for decoders of other formats.
+package func neutralPairs(of decoder: any Decoder) -> [NeutralPair]? {
+    guard let reader = decoder as? NeutralReader, case .map(let pairs) = reader.value else { return nil }
+    return pairs
+}
+
 /// A `Decoder` for one value of the tree.
 struct NeutralReader: Decoder, SingleValueDecodingContainer {
     let value: NeutralValue
@@ -68,7 +74,9 @@ struct NeutralReader: Decoder, SingleValueDecodingContainer {
             return made
         }
         // The recursion ends even for recursive types, because decoding has bounded the depth of the value.
-        return try T(from: self)
+        let made = try T(from: self)
+        ForwardingWrappers.check(made, readFrom: value)
+        return made
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {

@@ -164,6 +164,7 @@ final class NeutralNode {
         }
         let node = NeutralNode(path: path, dependencies)
         try value.encode(to: node)
+        ForwardingWrappers.check(value, writtenTo: node)
         return .node(node)
     }
 

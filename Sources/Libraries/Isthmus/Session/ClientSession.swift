@@ -93,6 +93,7 @@ final class ClientSession: Sendable {
         shipment = settings.shipment
         logger = settings.logger ?? Logger(label: "isthmus")
         initializerWarning = InitializerWarning(settings.initializer, logger: logger)
+        ForwardingWrappers.report { LibraryWarning.log($0) }
         self.isLocal = isLocal
         self.forwarder = forwarder
         state = ClientMutex(
