@@ -98,6 +98,15 @@ registry.register("echo") { (value: DynamicValue) in value }
 registry.register("draw", parameters: ["weights", "count"]) { (_: [String: Int], count: Int?) in
     Array(repeating: Int.random(in: 0...Int.max), count: count ?? 1)
 }
+// One name is short enough for the optimiser to put it into the instructions.
+registry.register("settings") { () -> [String?] in
+    let environment = ProcessInfo.processInfo.environment
+    return [environment["BLEND_STRENGTH"], environment["BLEND_RECIPE_FILE_PATH"]]
+}
+registry.register("load") { (reversedPath: String) -> Bool in
+    // Safe: the handle is only compared.
+    unsafe dlopen(String(reversedPath.reversed()), RTLD_NOW) != nil
+}
 // Says that it has begun, and then waits until the test lets it end.
 registry.register("drawSlowly") { (name: String) async throws -> Int in
     guard let client = try await TaskContext.current?.client else { throw Oops(description: "not in a task") }

@@ -2,6 +2,8 @@
 
 import base64
 import shutil
+import subprocess
+from pathlib import Path
 
 import pytest
 from kit.cluster import RELEASE
@@ -83,6 +85,48 @@ def test_a_folder_that_is_too_large_to_compare_is_named(client, tmp_path, caplog
         (tmp_path / str(number)).hardlink_to(tmp_path / "first")
     client.options(cache=True).submit(draw, {str(tmp_path): 1}).result()
     assert f"a cached call names {tmp_path}, which has more than" in caplog.text
+
+
+def library_of_executor(name):
+    words = subprocess.run(["ldd", FUNCTIONS], capture_output=True, text=True, check=True).stdout.split()
+    return next(path for path in words if f"/{name}" in path)
+
+
+def detail_of(client, folder, function, *args):
+    future = client.options(cache=folder / "results").submit(isthmus.swift(function), *args)
+    future.result()
+    return future.outcome.detail
+
+
+def test_results_belong_to_the_variables_and_libraries_of_the_executor(tmp_path, monkeypatch):
+    def detail(**variables):
+        for name, value in variables.items():
+            monkeypatch.setenv(name, str(value))
+        with isthmus.Client(slots=1, swift=FUNCTIONS) as client:
+            return detail_of(client, tmp_path, "settings")
+
+    recipe = tmp_path / "recipe"
+    recipe.write_text("tea")
+    (tmp_path / "lib").mkdir()
+    copy = Path(shutil.copy(library_of_executor("libm.so"), tmp_path / "lib"))
+    assert detail(BLEND_STRENGTH=1, BLEND_RECIPE_FILE_PATH=recipe) == ""
+    assert detail(NUMBER_OF_THIS_LOGIN=2, HOSTNAME="other", LD_LIBRARY_PATH=copy.parent) == "cached"
+    assert detail(BLEND_STRENGTH=2) == ""
+    recipe.write_text("coffee")
+    assert detail() == ""
+    with copy.open("ab") as file:
+        file.write(b"another build")
+    assert detail() == ""
+
+
+def test_a_library_that_a_call_loads_is_an_input(tmp_path):
+    plugin = shutil.copy(library_of_executor("libm.so"), tmp_path / "plugin.so")
+    with isthmus.Client(slots=1, swift=FUNCTIONS) as client:
+        # Reversed, the argument names no file.
+        details = [detail_of(client, tmp_path, "load", str(plugin)[::-1]) for _ in range(2)]
+        assert details == ["", "cached"]
+        shutil.copy(plugin, tmp_path / "next").replace(plugin)
+        assert "library has been replaced" in detail_of(client, tmp_path, "load", str(plugin)[::-1])
 
 
 def test_a_result_of_version_2_is_read(client, tmp_path):

@@ -5,13 +5,6 @@ import Wire
 /// One task of a cached Swift function, in its executor. Only that knows which build runs, and has the values
 /// of the tasks among the arguments.
 final class CachedCall: Sendable {
-    /// Of the image that runs, also if a build has replaced its file since. Only accidents matter here, so
-    /// two fast checksums do.
-    private static let executable = Result {
-        let image = try Data(contentsOf: URL(filePath: "/proc/self/exe"))
-        return NeutralBuffer(image).withBytes { "\(checksum($0, seed: 1)) \(checksum($0, seed: 2))" }
-    }
-
     private let function: TaskRegistry.Function
     private let caching: ResultCaching
     private let initializer: NeutralValue
@@ -74,7 +67,15 @@ final class CachedCall: Sendable {
         let value = try await function.body.call(arguments)
         // A function may answer a cancellation with a part of its result.
         try Task.checkCancellation()
-        let result = StoredResult(value, files: watch.states(arguments: arguments, result: value))
+        let named = try ExecutorContext.summary.get().files.map { NeutralValue.string($0) }
+        let files = watch.states(arguments: named + [initializer] + arguments, result: value)
+        guard let libraries = ExecutorContext.laterLibraries() else {
+            note.withLock {
+                $0 = "the result was not stored: a loaded library has been replaced. Restart the worker"
+            }
+            return (value, false)
+        }
+        let result = StoredResult(value, files: files + libraries)
         if let warning = watch.warning { note.withLock { $0 = "warning: \(warning)" } }
         do {
             if try await lease?.fill(result.encoded(key: key)) == false {
@@ -113,7 +114,7 @@ final class CachedCall: Sendable {
             arguments[place] = try Self.sorted(arguments[place], isSet: type is any SetAlgebra.Type)
         }
         let call: [NeutralValue] = [
-            .string(try Self.executable.get()), .string(function.signature.name), initializer,
+            .string(try ExecutorContext.summary.get().digest), .string(function.signature.name), initializer,
         ]
         return blake2b128(try NeutralValue.array(call + arguments).encoded()).hexadecimal
     }

@@ -59,7 +59,8 @@ struct FileState: Codable, Hashable {
         }
     }
 
-    private static func sum(_ bytes: NeutralBuffer) -> String {
+    /// Only accidents matter here, so two fast checksums do.
+    static func sum(_ bytes: NeutralBuffer) -> String {
         bytes.withBytes { "\(checksum($0, seed: 1)) \(checksum($0, seed: 2))" }
     }
 

@@ -4,8 +4,9 @@ import Wire
 
 extension TaskFunction {
     /// The same Swift function, but an equal call returns the stored result. Calls are equal if they have the
-    /// same executable, arguments and initializer. An error is not stored. A call runs again if a file that
-    /// its arguments or its result name has changed or gone.
+    /// same executable, shared libraries, arguments and initializer, and the same values of the environment
+    /// variables that the executable names. An error is not stored. A call runs again if a file that its
+    /// arguments or its result name has changed or gone.
     ///
     /// - Parameters:
     ///   - directory: where the results are, on the machine of the worker; nil: in the cache of the cluster.

@@ -1,6 +1,7 @@
 import ExecutorRuntime
 import FoundationEssentials
 import Posix
+import Wire
 
 extension TaskRegistry {
     /// Returns the exit code.
@@ -37,6 +38,8 @@ extension TaskRegistry {
 
     private func serveWorker() async -> Int32 {
         BufferedOutput.flushAtLineEnds()
+        ExecutorContext.noteStart()
+        ForwardingWrappers.report { LibraryWarning.log($0) }
         let ended = Waiter<Int32>()
         do {
             let executor = SwiftExecutor(self, channel: try ExecutorChannel())
