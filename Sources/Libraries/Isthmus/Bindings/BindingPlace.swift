@@ -109,18 +109,18 @@ extension PythonBinding {
         _ type: Value.Type, at place: Place, _ options: TaskOptions?
     ) async throws -> Value {
         guard options != nil || place.runsTasks else { return try await value(type, at: place) }
-        if case .module(let module, _) = place.content { return try await value(type, in: module, options) }
-        return try await value(type, in: place.actor, options)
+        if case .module(let module, _) = place.content { return try await result(type, in: module, options) }
+        return try await result(type, in: place.actor, options)
     }
 
     /// The value of a call that runs where the state of its module or instance is.
     nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
         _ type: Value.Type, at place: Place
     ) async throws -> Value {
-        if case .actor(let actor) = place.content { return try await value(type, in: actor, nil) }
+        if case .actor(let actor) = place.content { return try await result(type, in: actor, nil) }
         guard case .call = action else { return try await object(at: place).value(as: type) }
         let target = try place.target
-        return try await made(for: target).value(type, in: target)
+        return try await made(for: target).result(type, in: target)
     }
 
     /// The handle of the result.
@@ -148,8 +148,8 @@ extension PythonBinding {
     nonisolated(nonsending) public func stream<Item>(
         at place: Place, _ options: TaskOptions?
     ) async throws -> RemoteStream<Item> {
-        if case .module(let module, _) = place.content { return try await stream(in: module, options) }
-        return try await stream(in: place.actor, options)
+        if case .module(let module, _) = place.content { return try await items(in: module, options) }
+        return try await items(in: place.actor, options)
     }
 
     /// The items of a generator that may be a task.

@@ -60,11 +60,26 @@ public struct PythonBinding {
     nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
         _ type: Value.Type, in module: Module, _ options: TaskOptions?
     ) async throws -> Value {
+        DroppedFields.watch()
+        return try await result(type, in: module, options)
+    }
+
+    /// Only bindings of format 1 call `value` and `stream` with these labels. Those of format 2 come here.
+    nonisolated(nonsending) func result<Value: Decodable & Sendable>(
+        _ type: Value.Type, in module: Module, _ options: TaskOptions?
+    ) async throws -> Value {
         try await submit(function(in: module.name), module.client, options ?? module.options)
     }
 
     /// Calls a method of an actor, and waits for its value.
     nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
+        _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?
+    ) async throws -> Value {
+        DroppedFields.watch()
+        return try await result(type, in: actor, options)
+    }
+
+    nonisolated(nonsending) func result<Value: Decodable & Sendable>(
         _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?
     ) async throws -> Value {
         let options = options ?? TaskOptions()
@@ -79,6 +94,13 @@ public struct PythonBinding {
     nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
         _ type: Value.Type, in object: PythonObject
     ) async throws -> Value {
+        DroppedFields.watch()
+        return try await result(type, in: object)
+    }
+
+    nonisolated(nonsending) func result<Value: Decodable & Sendable>(
+        _ type: Value.Type, in object: PythonObject
+    ) async throws -> Value {
         try await object.callAttribute(name, arguments: positional, keywords: keywords, as: type)
     }
 
@@ -91,12 +113,26 @@ public struct PythonBinding {
     nonisolated(nonsending) public func stream<Item>(
         in module: Module, _ options: TaskOptions?
     ) async throws -> RemoteStream<Item> {
+        DroppedFields.watch()
+        return try await items(in: module, options)
+    }
+
+    nonisolated(nonsending) func items<Item>(
+        in module: Module, _ options: TaskOptions?
+    ) async throws -> RemoteStream<Item> {
         try await module.client.startStream(
             function(in: module.name), listed(), named(), resumes: false, options: options ?? module.options)
     }
 
     /// Calls a generator of an actor.
     nonisolated(nonsending) public func stream<Item>(
+        in actor: RemoteActor, _ options: TaskOptions?
+    ) async throws -> RemoteStream<Item> {
+        DroppedFields.watch()
+        return try await items(in: actor, options)
+    }
+
+    nonisolated(nonsending) func items<Item>(
         in actor: RemoteActor, _ options: TaskOptions?
     ) async throws -> RemoteStream<Item> {
         try await actor.startStream(
@@ -107,7 +143,8 @@ public struct PythonBinding {
     nonisolated(nonsending) public func stream<Item: Decodable & Sendable>(
         in object: PythonObject
     ) async throws -> AsyncThrowingStream<Item, any Error> {
-        try await Self.stream(of: self.object(in: object)) { try await $0.value(as: Item.self) }
+        DroppedFields.watch()
+        return try await Self.stream(of: self.object(in: object)) { try await $0.value(as: Item.self) }
     }
 
     static func stream<Item: Sendable>(
