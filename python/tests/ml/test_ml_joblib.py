@@ -15,6 +15,7 @@ from joblib.parallel import get_active_backend
 from kit.ctrl_c import interruptible
 
 import isthmus
+from isthmus_bridge.runtime import guests
 
 
 @pytest.fixture(autouse=True)
@@ -133,6 +134,7 @@ def test_the_name_is_registered_without_importing_joblib(first):
 import sys; {first}
 had = "joblib" in sys.modules
 import isthmus
+from isthmus_bridge.runtime import guests
 assert had == ("joblib" in sys.modules)
 import joblib
 with joblib.parallel_config(backend="isthmus", slots=7):
@@ -168,3 +170,32 @@ def test_prints_and_warnings_of_calls_are_shown(capsys):
     output = capsys.readouterr()
     assert sorted(output.out.splitlines()) == ["call 0", "call 1"]
     assert "trouble 1" in output.err
+
+
+@pytest.mark.parametrize("place", [0, 200_000, -1])
+@pytest.mark.parametrize("holder", [lambda array: array, lambda array: {"fit": [array.T]}])
+def test_a_write_to_a_large_array_is_reported_where_loky_refuses_it(caplog, place, holder):
+    def add(held, amount):
+        array = held["fit"][0] if type(held) is dict else held
+        if amount:
+            array.flat[place] += amount
+        return array.sum()
+
+    def warns(amount, **settings):
+        guests.warn_once.cache_clear()
+        caplog.clear()
+        Parallel(2, **settings)(delayed(add)(held, amount) for _ in range(4))
+        return "has written to a large array" in caplog.text
+
+    held = holder(np.ones((1_000, 500)))
+    assert not warns(0)
+    assert warns(1)
+    assert not warns(1, max_nbytes=None)
+    assert not warns(1, mmap_mode="c")
+
+
+def test_a_write_to_a_mapped_file_is_not_reported(caplog, tmp_path):
+    guests.warn_once.cache_clear()
+    array = np.memmap(tmp_path / "out", "f8", "w+", shape=500_000)
+    Parallel(2)(delayed(np.put)(array, place, 1) for place in range(4))
+    assert (array.sum(), caplog.text) == (4, "")

@@ -33,6 +33,7 @@ class IsthmusBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mi
         self._view, self._given_slots = client, slots
         self._dispatch: Dispatch | None = None
         self._initializer: Initializer | None = None
+        self._checks_writes = True
         self._nested: Any = None
         self._ahead = 0
         self._is_short = False
@@ -60,6 +61,10 @@ class IsthmusBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mi
             own.parallel, own._dispatch = parallel, None
             raise FallbackToBackend(own)
         self._initializer = _initializer(self.backend_kwargs | settings)
+        # With these settings, loky also lets a call write to its own copy of an array.
+        self._checks_writes = (
+            settings.get("max_nbytes", 0) is not None and settings.get("mmap_mode", "r") == "r"
+        )
         return jobs
 
     def start_call(self) -> None:
@@ -81,7 +86,9 @@ class IsthmusBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mi
         level = (self.nesting_level or 0) + 1
         threads, self._nested = self._thread_variables(), None
         preparation = (threads, self._initializer) if threads or self._initializer else None
-        self._dispatch = Dispatch(view, level, preparation, running_max, self._read_ahead)
+        self._dispatch = Dispatch(
+            view, level, preparation, running_max, self._read_ahead, checks_writes=self._checks_writes
+        )
 
     def get_nested_backend(self) -> Any:
         """joblib asks for each batch, although `run_batch` makes its own."""

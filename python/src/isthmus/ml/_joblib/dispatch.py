@@ -13,7 +13,7 @@ from typing import Any
 import isthmus
 
 from .._output import show_output
-from . import limits
+from . import limits, writes
 from .arguments import SharedArguments, culprit
 from .batch import Initializer, run_batch, run_prepared_batch
 
@@ -33,7 +33,10 @@ class Dispatch:
         preparation: tuple[dict[str, str], Initializer | None] | None,
         running_max: int | None,
         ended: Callable[[], None],
+        *,
+        checks_writes: bool,
     ) -> None:
+        self._checks_writes = checks_writes
         self._view, self._level, self._preparation = view, level, preparation
         self._running_max, self._after_batch = running_max, ended
         self._arguments = SharedArguments(view.put)
@@ -77,6 +80,10 @@ class Dispatch:
     def _submit(self, calls: list[Any]) -> Any:
         try:
             calls = self._arguments.in_calls(calls)
+            if self._checks_writes and self._arguments.has_values:
+                variables, initializer = self._preparation or ({}, None)
+                self._preparation = variables | {writes.VARIABLE: "1"}, initializer
+                self._checks_writes = False
             if self._preparation is None:
                 future = self._view.submit(run_batch, calls, self._level)
             else:
