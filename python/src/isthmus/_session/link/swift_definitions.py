@@ -10,6 +10,10 @@ from ...options import SwiftFunction, TaskOptions
 from .outbox import Outbox
 
 
+class BuildChecked(SwiftFunction):
+    """The outcomes of its calls have a warning as their detail if the executable has been replaced."""
+
+
 def swift_number(
     outbox: Outbox, function: SwiftFunction, chunked: bool = False, options: TaskOptions | None = None
 ) -> int:
@@ -24,12 +28,15 @@ def swift_number(
             bool(options.cache_refresh),
         )
     kind = kind_of(function)
-    key = (kind, function.name, chunked, caching)
+    checks_build = isinstance(function, BuildChecked)
+    key = (kind, function.name, chunked, caching, checks_build)
     number = outbox.by_name.get(key)
     if number is None:
         from isthmus_bridge.values import neutral
 
         flags: dict[str, Any] = {"chunks": True} if chunked else {}
+        if checks_build:
+            flags["check_build"] = True
         if caching:
             flags["cache"] = dict(zip(("directory", "ttl", "refresh"), caching, strict=True))
         named = {"name": function.name, **flags} if flags else function.name

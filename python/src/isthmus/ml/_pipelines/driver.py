@@ -103,7 +103,7 @@ class Driver:
         inputs = {source: self._values[source] for source in self._steps[name].inputs}
         stamp += tuple(state for source in inputs for state in self._files[source])
         own = self._folder.parent.parent
-        place = self._placer.after(step, place, filter(None, map(self._left.get, inputs)))
+        place = self._placer.after(step, place.with_newcomers(), filter(None, map(self._left.get, inputs)))
         self._advance(name, perform(self._client, step, place, stamp, {**parameters, **inputs}, own))
 
     def _advance(self, name: str, progress: Progress) -> None:
@@ -140,7 +140,8 @@ class Driver:
         record.status = "cached" if ended.is_cached else "computed"
         self._values[name], self._files[name] = ended.value, ended.files
         self._left[name] = ended.left
-        record.host = self._plan[name].place.workers.hosts.get(stored.worker, "") if stored else ""
+        hosts = self._placer.hosts | self._plan[name].place.workers.hosts
+        record.host = hosts.get(stored.worker, "") if stored else ""
         del self._running[name]
         self._order.done(name)
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 import os
 import warnings
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from isthmus import Client, NodeInfo
+from isthmus import Client, Future, NodeInfo
 from isthmus_bridge.runtime.files.names import is_url, shown
 from isthmus_bridge.tasks.cached.directory import opened, substitute
 
@@ -48,11 +49,29 @@ class Place:
     #: Its own files, and the workers that have not said whether they have them.
     needs: list[Need] = field(default_factory=list)
     silent: list[str] = field(default_factory=list)
+    #: The files that these workers are known to have; None if some are those of a lazy frame.
+    files: tuple[str, ...] | None = ()
+    #: Asks the workers that have joined since, and waits for the one that is given.
+    admit: Callable[[Place, str | None], Place] | None = None
+
+    def with_newcomers(self, ended: Future[Any] | None = None) -> Place:
+        """With the workers that have joined since and have the files. The same object if there are none.
+
+        Options can only exclude known workers, so a task that has `ended` may have run on such a newcomer.
+        """
+        worker = ended.outcome.worker if ended is not None and ended.outcome is not None else None
+        if self.admit is None or (ended is not None and (not worker or worker in self.workers.hosts)):
+            return self
+        return self.admit(self, worker)
 
     def options(self, *, is_step: bool = False) -> dict[str, Any]:
         """For tasks that have to see the files which the step sees, but do not ask for its resources."""
         unfit = () if is_step or self.workers.are_here else self.workers.unfit
         return self.workers.among([self.home] if self.home else self.sessions, unfit)
+
+    def having(self, name: str) -> Place:
+        """With one more file that a new worker needs."""
+        return self if self.files is None else replace(self, files=(*self.files, name))
 
     def within(self, sessions: Collection[str], step: Step, what: str) -> Place:
         """Without the workers that lack a file."""
@@ -76,6 +95,11 @@ class Placer:
         self._all = Workers(client)
         self._apart: dict[str, list[str]] = {}
 
+    @property
+    def hosts(self) -> dict[str, str]:
+        """The machine of each worker, also of those that have joined during the run."""
+        return self._all.hosts
+
     def _everywhere(self, step: Step) -> Place:
         if not has_engine(step):
 
@@ -91,8 +115,9 @@ class Placer:
 
     def placed(self, step: Step, parameters: Iterable[Any]) -> tuple[Step, Place]:
         """The step with its `files` as its workers spell them. Each has to exist, here or there."""
+        parameters = list(parameters)
         place, files = self._everywhere(step), list(map(str, step.files))
-        passed = [] if place.workers.are_here or not place.runs_step else paths_in(list(parameters))
+        passed = [] if place.workers.are_here or not place.runs_step else paths_in(parameters)
         # As a folder, "." could be a worker's whole disk.
         pairs = [
             (one, one if os.path.isdir(one) else given)
@@ -124,13 +149,39 @@ class Placer:
                         f"{source.name} is not the same on all machines. The step {step.name!r} reads "
                         f"that of {place.workers.named(source.holders)}"
                     )
-                place = place.within(source.holders, step, source.name)
+                place = place.within(source.holders, step, source.name).having(name)
             elif name in sources and name in passed and can_send:
                 place.sent[name] = sources[name]
         step = replace(step, files=tuple(name if is_url(name) else Path(name) for name in files))
         apart = [one for one in self._with_own_results(step.options["cache"]) if one in place.sessions]
         home = next((one for one in apart if place.workers.hosts[one] == self._hosts.get(step.name)), None)
-        return step, replace(place, home=home, has_own_results=bool(apart))
+        is_open = place.runs_step and not place.workers.are_here
+        admit = partial(self._admitted, step, parameters) if is_open else None
+        return step, replace(place, home=home, has_own_results=bool(apart), admit=admit)
+
+    def _admitted(self, step: Step, parameters: list[Any], place: Place, awaited: str | None) -> Place:
+        """A new worker may run a step if it has the same files as one that was chosen for the step."""
+        present = self._everywhere(step)
+        workers = present.workers
+        joined = [one for one in workers.hosts if one not in place.workers.hosts and one != ANY]
+        if not joined or not present.runs_step:
+            return place
+        self._all = Workers(self._client)
+        kept = [one for one in place.sessions if one in workers.hosts]
+        if not kept:
+            return self.placed(step, parameters)[1]
+        if place.files is None:
+            joined = []
+        elif place.files:
+            search = Search(self._view, workers, place.files, self._own, kept[0])
+            needs = [Need((name,)) for name in place.files if not search.lacks(name, kept[0])]
+            asked = [awaited] if awaited in joined else [*kept, *joined]
+            joined = having_all(
+                joined, needs, heard(search, workers, asked, step.name, needs, kept[0]).sources
+            )
+        home = place.home if place.home in kept else None
+        silent = [one for one in place.silent if one in workers.hosts]
+        return replace(place, workers=workers, sessions=[*kept, *joined], home=home, silent=silent)
 
     def _is_folder(self, place: Place, name: str) -> bool:
         """It may be empty."""
@@ -155,6 +206,7 @@ class Placer:
             if readers is not None:
                 place = self._reconsidered(step, place, readers)
                 place = place.within(readers, step, "the files of a lazy frame")
+                place = replace(place, files=None)
             search = Search(self._view, self._all, paths, self._own, worker)
             # A path that its own step has not written is no file to look for.
             needs = [Need((name,)) for name in paths if not search.lacks(name, worker)]
@@ -164,7 +216,7 @@ class Placer:
                 with contextlib.suppress(OSError):
                     holders = (sources.get(name) or search.source(name, worker)).holders
                     place = self._reconsidered(step, place, holders)
-                    place = place.within(holders, step, f"{name} of {self._all.named(holders)}")
+                    place = place.within(holders, step, f"{name} of {self._all.named(holders)}").having(name)
         return place
 
     def _reconsidered(self, step: Step, place: Place, wanted: list[str]) -> Place:

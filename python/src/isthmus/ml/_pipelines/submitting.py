@@ -15,6 +15,7 @@ from isthmus.options import TaskOptions
 from isthmus_bridge.runtime.files.names import is_url
 from isthmus_bridge.runtime.guests import WARNING, warn_once
 
+from ..._session.link.swift_definitions import BuildChecked
 from . import tasks
 from .placing import Left, Place, moved_folder
 from .sending import parcels, with_copies
@@ -88,6 +89,8 @@ def _performed(
     if files.paths and step.options["cache"]:
         look = _beside(client, step, place).submit(files.states)
         yield [look]
+        if (checked := place.with_newcomers(look)) is not place:
+            return (yield from _performed(client, step, checked, given, values, own))
         states = look.result()
         # The stamp has the version, and then the states that the client has seen.
         if states != stamp[1 : 1 + len(states)]:
@@ -95,8 +98,14 @@ def _performed(
         if has_engine(step) and (None, None) in zip(states, stamp[1:], strict=False):
             # Only the workers of the engine may have the file.
             step = replace(step, options={**step.options, "cache": False})
-    progress = _find_or_compute(client, step, place, stamp, values, remote)
-    ended = yield from _with_files(client, step, place, stamp, own, progress)
+    ended = yield from _find_or_compute(client, step, place, stamp, values, remote)
+    checked = place.with_newcomers(ended.work)
+    if checked is not place and _lacked_files(client, step, checked, ended):
+        refreshes = {"cache_refresh": True} if step.options["cache"] and not ended.is_cached else {}
+        again = replace(step, options=step.options | refreshes)
+        return (yield from _performed(client, again, checked, given, values, own))
+    place = checked
+    ended = yield from _with_files(client, step, place, stamp, own, ended)
     if not ended.files or not step.options["cache"]:
         return ended
     writer = replace(place, home=ended.left.worker) if ended.left and place.has_own_results else place
@@ -111,6 +120,20 @@ def _performed(
     return (yield from _performed(client, again, place, given, values, own))
 
 
+def _lacked_files(client: Client, step: Step, place: Place, ended: Ended) -> bool:
+    """Whether a step went to a new worker without its files. Raises `OSError` if it may not run again."""
+    worker = ended.work.outcome.worker if ended.work.outcome else ""
+    if worker in place.sessions or worker not in place.workers.hosts:
+        return False
+    if option_of(step, "idempotent") is False and not ended.is_cached:
+        clear(client, step)
+        raise OSError(
+            f"the step {step.name!r} has run on {place.workers.named([worker])}, which joined during the "
+            "run and lacks its files or has other versions. Run the pipeline again"
+        )
+    return True
+
+
 def _beside(client: Client, step: Step, place: Place) -> TaskView:
     """For tasks that have to see the files which the step sees."""
     return client.options(backend="native", name=f"{step.name} (files)", **place.options())
@@ -123,9 +146,8 @@ def clear(client: Client, step: Step) -> None:
 
 
 def _with_files(
-    client: Client, step: Step, place: Place, stamp: tuple[Any, ...], own: Path, progress: Progress
+    client: Client, step: Step, place: Place, stamp: tuple[Any, ...], own: Path, ended: Ended
 ) -> Progress:
-    ended = yield from progress
     if language(step.function) != "python" or not has_value(ended.value):
         return ended
     look = _beside(client, step, replace(place, home=None)).submit(files_in, ended.value, own)
@@ -248,7 +270,16 @@ def _between_cached_tasks(
         yield [found]
         if has_value(found):
             return Ended(found, found, True)
-    work = _computed(client, step, place, args, kwargs)
+    if language(step.function) == "swift":
+        work = _computed(
+            client, replace(step, function=BuildChecked(step.function.name)), place, args, kwargs
+        )
+        yield [work]
+        if work.outcome is not None and work.outcome.detail.startswith(WARNING):
+            # The key has the new files or version, but an outdated build has computed the value.
+            return Ended(work, work, False)
+    else:
+        work = _computed(client, step, place, args, kwargs)
     # It goes before waiting steps, since a value that is not stored yet is lost if the run is killed.
     storing = cached.options(name=f"{step.name} (store)", priority=10)
     stored = storing.submit(keep, ticket, tasks.Unkeyed(work, call=(step.function, args, kwargs)))
