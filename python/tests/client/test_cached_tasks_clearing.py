@@ -91,3 +91,16 @@ def test_a_result_that_is_cleared_during_its_upload_is_removed(tmp_path, monkeyp
     monkeypatch.setattr(stores, "write", lambda *arguments: (at_url.clear(url, "group"), write(*arguments)))
     assert not lease.fill(key, entries.dump(10, ()))
     assert store.get(key) is None
+
+
+def test_an_earlier_call_of_another_cluster_does_not_overwrite_a_refresh(tmp_path):
+    store, key = at_url.AtUrl(f"local://{tmp_path}", "group"), "ab" * 32
+    earlier = [store.lease(key, refreshes=refreshes) for refreshes in (False, True)]
+    other = store.lease("cd" * 32, refreshes=False)
+    assert store.lease(key, refreshes=True).fill(key, entries.Entry(b"new"))
+    assert [lease.fill(key, entries.Entry(b"old")) for lease in earlier] == [False, False]
+    assert store.get(key).data == b"new"
+    assert other.fill("cd" * 32, entries.Entry(b"other"))
+    assert store.lease(key, refreshes=False).fill(key, entries.Entry(b"later"))
+    assert at_url.clear(f"local://{tmp_path}", "group") == 2
+    assert list(tmp_path.iterdir()) == []

@@ -30,9 +30,9 @@ class AtUrl:
             return None
         return decoded(io.BytesIO(content), len(content), key, 0.0)
 
-    def lease(self, key: str, *, refreshes: bool) -> Lease:  # noqa: ARG002
+    def lease(self, key: str, *, refreshes: bool) -> Lease:
         """Take the right to store a result. It and its use raise `OSError`."""
-        return _Marker(self._url, self._group)
+        return _Marker(self._url, self._group, key, refreshes=refreshes)
 
     def locked(self, key: str) -> contextlib.AbstractContextManager[None]:  # noqa: ARG002
         """Stores have no locks, so two clusters may do the same work."""
@@ -44,28 +44,35 @@ class AtUrl:
 
 
 class _Marker:
-    """An empty object, which stands for a lease until `clear` removes it."""
+    """An empty object, which stands for a lease until `clear` removes it, or a later call refreshes."""
 
-    def __init__(self, url: str, group: str) -> None:
+    def __init__(self, url: str, group: str, key: str, *, refreshes: bool) -> None:
         self._url = url
         self._group = group
         self._name = f"{group}.{os.urandom(8).hex()}.draft"
+        #: This object names the latest refresh of the key. It stays, because an earlier call may end later.
+        self._latest = f"{group}.{key}.draft"
+        if refreshes:
+            stores.write(joined(url, self._latest), self._name.encode())
+        self._refresh = self._name.encode() if refreshes else self._read(self._latest)
         stores.write(joined(url, self._name), b"")
 
-    def _exists(self) -> bool:
+    def _read(self, name: str) -> bytes | None:
         try:
-            stores.read(joined(self._url, self._name))
+            return stores.read(joined(self._url, name))
         except FileNotFoundError:
-            return False
-        return True
+            return None
+
+    def _stands(self) -> bool:
+        return self._read(self._name) is not None and self._read(self._latest) == self._refresh
 
     def fill(self, key: str, entry: Entry) -> bool:
-        if not self._exists():
+        if not self._stands():
             return False
         name = _result_name(self._group, key)
         stores.write(joined(self._url, name), b"".join(encoded(key, entry)))
-        # Stores cannot rename in one step, so `clear` may have run during the upload.
-        if self._exists():
+        # Stores cannot rename in one step, so `clear` or a refresh may have run during the upload.
+        if self._stands():
             return True
         _remove(self._url, name)
         return False
