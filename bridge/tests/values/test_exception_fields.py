@@ -36,7 +36,9 @@ def test_large_and_cyclic_fields_leave_room_for_small_ones() -> None:
     vars(error).update(text="x" * (FIELDS_BYTES_MAX - 4), cycle=cycle, many=range(10**12), code=7)
     assert read(error) == {"args": [], "text": ..., "cycle": ..., "many": ..., "code": 7}
     vars(error).update({f"field{number}": number for number in range(1000)})
-    assert len(read(error)) == FIELDS_MAX
+    further = list(read(error).items())[FIELDS_MAX:]
+    assert further[0] == (f"field{FIELDS_MAX - 5}", ...)
+    assert further[FIELDS_MAX:] == [(f"and {1005 - 2 * FIELDS_MAX} more", ...)]
 
 
 def test_a_pickled_failure_has_the_fields_of_earlier_releases() -> None:

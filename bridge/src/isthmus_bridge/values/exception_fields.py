@@ -13,7 +13,10 @@ from isthmus_bridge.values import neutral
 __all__ = ["Fields", "fields"]
 
 FIELDS_MAX = 64
-"""More than any class declares. An exception that collects its fields may have any number."""
+"""More than any class declares. An exception that collects its fields may have any number.
+
+As many further ones are sent as names without values, and a last name counts the rest.
+"""
 
 FIELDS_BYTES_MAX = 16 * 1024
 """For all fields together. They are repeated in the outcome of each task that depends on the failed one."""
@@ -31,7 +34,8 @@ def fields(error: BaseException) -> Fields:
     """The public fields. Properties are left out, because they may do anything."""
     names = itertools.chain(_declared(type(error)), vars(error))
     found: dict[str, bytes | None] = {}
-    for name in list(itertools.islice(filter(_is_public, names), FIELDS_MAX)):
+    public = list(dict.fromkeys(filter(_is_public, names)))
+    for name in public[:FIELDS_MAX]:
         try:
             value = getattr(error, name)
         except AttributeError:
@@ -47,6 +51,10 @@ def fields(error: BaseException) -> Fields:
         room -= size
         if room < 0:
             found[name] = None
+    further = public[FIELDS_MAX:]
+    found |= dict.fromkeys(further[:FIELDS_MAX])
+    if len(further) > FIELDS_MAX:
+        found[f"and {len(further) - FIELDS_MAX} more"] = None
     return tuple(found.items())
 
 
