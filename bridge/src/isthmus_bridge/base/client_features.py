@@ -14,12 +14,27 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import AbstractContextManager
 
-__all__ = ["CheckpointStore", "ClientFeatures", "executor_ends", "hooks", "load", "when_replaced"]
+__all__ = [
+    "CheckpointStore",
+    "ClientFeatures",
+    "executor_ends",
+    "hooks",
+    "load",
+    "observers",
+    "when_replaced",
+]
 
 _PROVIDER: Final = "isthmus._client.for_bridge"
 
 when_replaced: Final[list[Callable[[], None]]] = []
 """Added by the client: waits for the tasks that this executor has submitted, which would end with it."""
+
+observers: Final[list[Callable[[str, tuple[Any, ...]], None]]] = []
+"""Called like an audit hook when the client submits a task, or reads state that changes without a trace.
+
+"isthmus.submit" has the function and its arguments. "isthmus.read" has words for what is done. An executor
+adds one observer when it first computes a cached result, and other processes have none.
+"""
 
 executor_ends: Final = threading.Event()
 """Once it is set, those tasks end with the executor: they may need its slot, or a cluster that is ending."""

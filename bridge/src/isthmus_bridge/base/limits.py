@@ -163,6 +163,12 @@ OUTPUT_FILE_COST_BYTES = 64 << 10
 OUTPUT_NAME_PART_MIN = 3
 """A shorter text in a cached call would begin or end the names of too many files that are not its outputs."""
 
+OUTPUT_JOURNALS_MAX = 64
+"""So many files of a cached call are checked for other calls that write them. Each takes a descriptor."""
+
+SUBMITTED_VALUES_SEARCHED_MAX = 100_000
+"""So many values in the arguments of a cached call's nested tasks are searched for paths, in about 0.1 s."""
+
 APPENDED_BYTES_COMPARED = 64 << 10
 """Of a file to which a cached call has appended, a hit compares so much before the end that it had then."""
 

@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from isthmus_bridge.base.client_features import observers
 from isthmus_bridge.tasks import actors
 
 from .._base import current
@@ -75,6 +76,9 @@ class Target:
 
     def view(self, method: str) -> Any:
         """The view that submits the calls of a method."""
+        # An actor that this process has made usually lasts only as long as the cached call that uses it.
+        if observers and self._host is None:
+            observers[0]("isthmus.read", (f"calls the actor {self.about.type}",))
         view = self._views.get(method)
         if view is not None and (self._client is not None or self._viewed.is_open):
             return view

@@ -8,6 +8,8 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterat
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
+from isthmus_bridge.base.client_features import observers
+
 from .._base import limits
 from .._base.durations import Duration, in_seconds
 from .._base.results import AsyncResults
@@ -110,6 +112,8 @@ class View(Calls):
             exceed a limit, `RuntimeError` after `shutdown`, and `ClusterError` if the cluster has ended. If
             `submit` is interrupted, the task is cancelled, because the caller did not receive its future.
             """
+            if observers:
+                observers[0]("isthmus.submit", (fn, args, kwargs))
             submitter, options = self._connection.submitter, self._option_set
             if self._is_plain and type(fn) in ORDINARY:
                 # Unlike a check, this costs the other calls nothing.

@@ -90,7 +90,7 @@ class Fingerprint:
         """The loaded modules that may have had a part in the call although nothing names them."""
         count = len(sys.modules)
         if self._unnamed[0] != count:
-            found: set[Use] = set()
+            found: set[Use] = {(name, ()) for name in libraries.loaded_requirements(self._reach.libraries)}
             for name, path in origins.loaded().items():
                 if _is_loaded_by_library(path):
                     found.add((name, ()))

@@ -6,16 +6,19 @@ import functools
 import hashlib
 import importlib.util
 import os
+import re
 import sys
+from collections.abc import Iterable
 from typing import Final
 
 from isthmus_bridge.base.limits import CODES_KEPT_MAX
 from isthmus_bridge.runtime.imports import OWN, STANDARD, is_installed, stamp
 
-__all__ = ["of_file", "version"]
+__all__ = ["loaded_requirements", "of_file", "version"]
 
 #: Modules without a file, in which compiled libraries keep the types of their functions.
 _RUNTIMES: Final = ("_cython_", "pybind11_builtins")
+_REQUIREMENT: Final = re.compile(r"^Requires-Dist: *([\w.-]+)(?!.*extra *==)", re.MULTILINE)
 
 _versions: dict[str, str | None] = {}
 
@@ -70,6 +73,46 @@ def of_file(module: str, path: str) -> str | None:
         folder = os.path.dirname(folder)
     owners = _owners(folder, module.partition(".")[0], stamp(folder))
     return " ".join(one + _build(os.path.join(folder, one)) for one in owners) or None
+
+
+def loaded_requirements(modules: Iterable[str]) -> set[str]:
+    """The loaded top-level modules of the libraries that these ones require, directly or through others."""
+    due = list({name.partition(".")[0] for name in modules})
+    found: set[str] = set()
+    for top in due:
+        place = _place(top) if top in sys.modules and version(top) else None
+        if place is None:
+            continue
+        folder = os.path.dirname(place)
+        for name in _required(folder, top, stamp(folder)) - found:
+            # A namespace package has no version of its own.
+            if name in sys.modules and version(name) and _has_file(name):
+                found.add(name)
+                due.append(name)
+    return found
+
+
+def _has_file(top: str) -> bool:
+    place = _place(top) or ""
+    return os.path.isfile(place) or os.path.isfile(os.path.join(place, "__init__.py"))
+
+
+@functools.lru_cache(CODES_KEPT_MAX)
+def _required(folder: str, top: str, then: object) -> frozenset[str]:
+    """The top-level modules of the distributions in a folder that a library there always requires."""
+    names: set[str] = set()
+    for owner in _owners(folder, top, then):
+        try:
+            with open(os.path.join(folder, owner, "METADATA"), encoding="utf-8", errors="replace") as file:
+                names.update(map(_normalised, _REQUIREMENT.findall(file.read().partition("\n\n")[0])))
+        except OSError:
+            continue
+    required = (one for one in _distributions(folder) if _normalised(one.partition("-")[0]) in names)
+    return frozenset(name for one in required for name in _contents(os.path.join(folder, one)))
+
+
+def _normalised(distribution: str) -> str:
+    return re.sub(r"[-_.]+", "_", distribution).lower()
 
 
 def _build(distribution: str) -> str:

@@ -41,6 +41,7 @@ from isthmus_bridge.tasks.cached.inputs import (
     is_data,
     is_run_records,
 )
+from isthmus_bridge.tasks.cached.overlaps import Overlaps
 
 __all__ = ["Outputs", "paths_in"]
 
@@ -62,7 +63,8 @@ class Outputs:
         #: empty ones that end with the process.
         self.folders: set[str] = set()
         self.has_children = False
-        self._began = 0 if is_elsewhere else time.clock_gettime_ns(_CLOCK_REALTIME_COARSE)
+        self.began = 0 if is_elsewhere else time.clock_gettime_ns(_CLOCK_REALTIME_COARSE)
+        self.overlaps = Overlaps(self.began)
         self._sizes_before = 0
         self._bytes_before = _bytes_written()
         self._blocks_before = _blocks_of_children()
@@ -75,6 +77,8 @@ class Outputs:
         elif appends:
             self._sizes_before += _size(path)
         self.written[whole] = path, appends
+        if not appends and is_data(whole) and whole != os.devnull:
+            self.overlaps.announce(whole)
 
     def found(
         self, returned: Collection[str], texts: Collection[str], read: Collection[str]
@@ -125,11 +129,12 @@ class Outputs:
         now = _bytes_written()
         if now is None or self._bytes_before is None:
             return True
-        return now - self._bytes_before != sum(map(_size, self.written)) - self._sizes_before
+        written = now - self._bytes_before - self.overlaps.bytes_written
+        return written != sum(map(_size, self.written)) - self._sizes_before
 
     def _is_changed(self, path: str) -> bool:
         now = stamp(path)
-        return now is not None and now[-1] >= self._began
+        return now is not None and now[-1] >= self.began
 
     def _search(self, folder: str) -> tuple[list[str], list[str]]:
         """The files in a folder that have changed, and its folders if it has no other files.

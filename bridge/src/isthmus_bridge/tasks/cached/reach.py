@@ -60,6 +60,11 @@ class Reach:
         """Whether it may submit tasks."""
         return (ELSEWHERE, ()) in self._seen
 
+    @property
+    def libraries(self) -> list[str]:
+        """The modules of libraries that the code uses."""
+        return [name for name, version in self._others.items() if version]
+
     def _widen(self) -> None:
         if (mentions.DISCOVERS, ()) in self._seen and (
             self.delegates or any(module.startswith("multiprocessing") for module, _ in self._seen)

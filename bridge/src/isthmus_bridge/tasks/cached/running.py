@@ -81,10 +81,14 @@ class Runner:
         self._store: Directory | InCluster | AtUrl = store
         #: That of each computed result, since any of them may be the only one that the client reads.
         self._detail = notice and guests.WARNING + notice
+        #: The latest warning about a call in a chunk of `map`.
+        self._warning = ""
 
     def detailed(self, value: Any) -> Any:
-        """The value, with the notice if the results are not where the option says."""
-        return Detailed(self._detail, value) if self._detail else value
+        """The value of a chunk, with a warning about its calls or about the place of their results."""
+        detail = self._warning or self._detail
+        self._warning = ""
+        return Detailed(detail, value) if detail else value
 
     def _hashed(self) -> RootHasher:
         hasher = RootHasher()
@@ -209,7 +213,8 @@ class Runner:
             began = time.monotonic()
             with Watch(self._function, call.arguments) as watch:
                 value = self._completed(args, kwargs)
-            return self._kept(call, value, watch, began, lease)
+            with contextlib.closing(watch):
+                return self._kept(call, value, watch, began, lease)
 
     async def _computed_async(self, call: _Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Detailed:
         from asyncio import to_thread
@@ -221,7 +226,8 @@ class Runner:
             began = time.monotonic()
             with Watch(self._function, call.arguments) as watch:
                 value = await self._call(args, kwargs)
-            return await to_thread(self._kept, call, value, watch, began, lease)
+            with contextlib.closing(watch):
+                return await to_thread(self._kept, call, value, watch, began, lease)
         finally:
             await to_thread(lease.close)
 
@@ -267,7 +273,12 @@ class Runner:
             return Detailed(detail, value)
         if not is_stored:
             return Detailed("the result was not stored: it was cleared or replaced while the call ran", value)
-        return Detailed(guests.WARNING + watch.warning if watch.warning else self._detail, value)
+        # With a time to live, the user has accepted results that are out of date.
+        if not watch.warning or self._plan.ttl is not None:
+            return Detailed(self._detail, value)
+        detail = guests.WARNING + watch.warning
+        self._warning = "" if self._is_whole_task else detail
+        return Detailed(detail, value)
 
 
 async def _returning(value: Any) -> Any:

@@ -20,9 +20,15 @@ from collections.abc import Iterable, Iterator
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge.base.limits import INPUT_FOLDER_ENTRIES_MAX, INPUT_VALUES_SEARCHED_MAX
+from isthmus_bridge.base import client_features
+from isthmus_bridge.base.limits import (
+    INPUT_FOLDER_ENTRIES_MAX,
+    INPUT_VALUES_SEARCHED_MAX,
+    SUBMITTED_VALUES_SEARCHED_MAX,
+)
 from isthmus_bridge.runtime.imports import OWN, Stamp, is_installed, stamp
 from isthmus_bridge.tasks.cached import libraries, probes, shipped
+from isthmus_bridge.tasks.cached.child_imports import imported_files
 from isthmus_bridge.tasks.cached.inputs import (
     DATABASE,
     FILE,
@@ -53,7 +59,9 @@ _READS: Final = {"open": FILE, "os.listdir": NAMES, "os.scandir": NAMES, "sqlite
 _WRITES: Final = {"os.rename": 1, "os.link": 1, "os.symlink": 1, "os.truncate": 0}
 #: The place of the command line among the arguments of each event.
 _STARTS: Final = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1}
-_EVENTS: Final = frozenset({*_READS, *_WRITES, *_STARTS, "os.mkdir", "os.stat"})
+_EVENTS: Final = frozenset(
+    {*_READS, *_WRITES, *_STARTS, "os.mkdir", "os.stat", "isthmus.read", "isthmus.submit"}
+)
 #: These read code, which counts through the fingerprint, or stored results.
 _READ_NO_DATA: Final = (
     "importlib",
@@ -83,17 +91,20 @@ _own: Final[contextvars.ContextVar[Watch | None]] = contextvars.ContextVar("watc
 
 
 class Watch:
-    """A context manager around one call."""
+    """A context manager around one call. If the call returns, `close` has to follow."""
 
     def __init__(self, function: Any, arguments: Iterable[Any]) -> None:
         self._is_exempt = getattr(getattr(function, "func", None), "isthmus_reads_nothing", None) is True
         # Such a function stores the value of another call, whose function and arguments it may be given.
         behind = (one.isthmus_call for one in arguments if hasattr(type(one), "isthmus_call"))
         # The call may change its arguments.
-        self._named = set(_names([*behind] if self._is_exempt else [function, *arguments]))
-        self._probes = (_PROBE, "") in self._named
-        self._has_unsearched = (_UNSEARCHED, "") in self._named
-        self._named -= {(_PROBE, ""), (_UNSEARCHED, "")}
+        self._named: set[tuple[str, str]] = set()
+        self._probes = False
+        self._has_unsearched = False
+        self._mention([*behind] if self._is_exempt else [function, *arguments])
+        self._submitted_values = 0
+        self._function_name = getattr(function, "__qualname__", None)
+        self._commands: set[tuple[str, ...]] = set()
         self._read: dict[tuple[str, str], Stamp | None] = {}
         self._outputs = Outputs(is_elsewhere=self._is_exempt)
         self._written = self._outputs.written
@@ -106,20 +117,59 @@ class Watch:
 
     def __enter__(self) -> Self:
         _listen()
+        self._expect_writes(() if self._is_exempt else self._named)
         self._token = _own.set(self)
         _active.append(self)
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, kind: object, *_: object) -> None:
         _active.remove(self)
         _own.reset(self._token)
+        if kind is not None:
+            self.close()
+
+    def close(self) -> None:
+        """Other calls may write the files of this one from now on."""
+        self._outputs.overlaps.close()
+
+    def _mention(self, values: list[Any]) -> None:
+        """The list grows by the parts that are searched."""
+        found = set(_names(values))
+        self._probes |= (_PROBE, "") in found
+        self._has_unsearched |= (_UNSEARCHED, "") in found
+        self._named |= found - {(_PROBE, ""), (_UNSEARCHED, "")}
+
+    def _expect_writes(self, named: Iterable[tuple[str, str]]) -> None:
+        paths = (name for kind, name in named if kind == FILE or _FILE_NAME.fullmatch(name))
+        self._outputs.overlaps.mention(path for path in paths if os.path.isdir(os.path.dirname(path) or "."))
 
     def note(self, event: str, arguments: tuple[Any, ...]) -> None:
-        """The call is about to use a file or a folder, or to start a program."""
+        """The call is about to use a file or a folder, to start a program, or to use the cluster."""
         if event in _STARTS:
-            folder = arguments[2] if event == "subprocess.Popen" else None
-            self._note_command(arguments[_STARTS[event]], folder)
+            folder, variables = arguments[2:4] if event == "subprocess.Popen" else (None, None)
+            self._note_command(arguments[_STARTS[event]], folder, variables)
+        elif event == "isthmus.submit":
+            self._note_task(*arguments)
+        elif event == "isthmus.read":
+            call = f"the cached function {self._function_name}" if self._function_name else "a cached call"
+            self.warning = (
+                f"{call} {arguments[0]}, but does not run again when the answer changes. Pass the answer or "
+                "its version as an argument, or set cache_ttl"
+            )
+        else:
+            self._note_file(event, arguments)
+
+    def _note_task(self, function: Any, *arguments: Any) -> None:
+        """The call mentions what it passes to a nested task. That task's code is among its own already."""
+        if self._submitted_values >= SUBMITTED_VALUES_SEARCHED_MAX:
+            self._has_unsearched = True
             return
+        is_plain = type(function) is types.FunctionType
+        values = [*arguments, *(_closure(function) if is_plain else [function])]
+        self._mention(values)
+        self._submitted_values += len(values)
+
+    def _note_file(self, event: str, arguments: tuple[Any, ...]) -> None:
         path = self._path(arguments[_WRITES.get(event, 0)])
         flags = arguments[2] if event == "open" else 0
         if event == "os.stat":
@@ -138,7 +188,7 @@ class Watch:
             return os.path.abspath(path)
         return path
 
-    def _note_command(self, command: Any, folder: Any) -> None:
+    def _note_command(self, command: Any, folder: Any, variables: Any) -> None:
         """The call mentions the words of a command line too, also those that it has computed."""
         self._outputs.has_children = True
         parts = list(map(os.fsdecode, command if isinstance(command, (list, tuple)) else [command]))
@@ -147,13 +197,25 @@ class Watch:
             if PATH.fullmatch(word) and word != sys.executable and not word.startswith(_PROGRAMS):
                 path = word if folder is None else os.path.join(os.fsdecode(folder), word)
                 self._named.add((_ARGUMENT, self._path(path)))
+                self._expect_writes([(_ARGUMENT, self._path(path))])
         if folder is not None:
             self._outputs.folders.add(self._path(folder))
+        # A shell's command line is one part.
+        words = [*parts, *(word for part in parts if " " in part for word in _WORDS[0].findall(part))]
+        start = "" if folder is None else os.fsdecode(folder)
+        pairs = itertools.pairwise(["", *words])
+        code = (start, *(word for before, word in pairs if word.endswith(".py") or before in {"-m", "-c"}))
+        # A call may start one script thousands of times.
+        if len(code) > 1 and code not in self._commands:
+            self._commands.add(code)
+            self._named.update(
+                (_ARGUMENT, self._path(one)) for one in imported_files(words, start, variables)
+            )
 
     def inputs(self, result: Any = None) -> list[Input]:
         """The inputs and the outputs with their states, once the call has ended.
 
-        Raises `OSError` if an input has just changed.
+        Raises `OSError` if an input has just changed, or another call has written an output too.
         """
         returned = paths_in(result)
         texts = [name for kind, name in self._named if kind != VARIABLE and not self._is_exempt]
@@ -187,7 +249,9 @@ class Watch:
             used.add((SETTINGS, ""))
         if any(shipped.portable(path) != path for path in returned):
             used.add((SHIPPED, ""))
-        return [(kind, shipped.portable(name), state(kind, name)) for kind, name in used]
+        states = [(kind, shipped.portable(name), state(kind, name)) for kind, name in used]
+        self._outputs.overlaps.require_none()
+        return states
 
     def _named_input(self, kind: str, name: str) -> tuple[str, str] | None:
         if kind == VARIABLE:
@@ -225,6 +289,7 @@ def _listen() -> None:
     """A hook cannot be removed, so only an executor that computes a cached result gets it."""
     sys.addaudithook(_on_event)
     probes.install(_on_event)
+    client_features.observers.append(_on_event)
 
 
 def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
@@ -312,10 +377,14 @@ def _attributes(value: Any, kind: type) -> Iterator[Any]:
             yield from (part for name, part in list(vars(value).items()) if name != "__module__")
 
 
-def _captured(function: types.FunctionType) -> Iterator[Any]:
+def _closure(function: types.FunctionType) -> Iterator[Any]:
     for cell in function.__closure__ or ():
         with contextlib.suppress(ValueError):
             yield cell.cell_contents
+
+
+def _captured(function: types.FunctionType) -> Iterator[Any]:
+    yield from _closure(function)
     if libraries.version(function.__globals__.get("__name__")) is not None:
         return
     yield from (function.__code__, function.__defaults__, function.__kwdefaults__)

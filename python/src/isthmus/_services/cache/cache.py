@@ -10,6 +10,7 @@ from contextvars import ContextVar
 from datetime import timedelta
 from typing import Any, Generic, Literal, TypeAlias, TypeVar, cast, get_args, overload
 
+from isthmus_bridge.base.client_features import observers
 from isthmus_bridge.base.released_names import keep_released_names
 
 from ..._base.threaded import awaitable
@@ -65,13 +66,22 @@ class Cache(Generic[T]):
 
     def get(self, key: str, default: Any = None) -> Any:
         """The value of a key, or `default`."""
+        if observers:
+            self._report_read()
         value = self._link.memory.near(key)
         return run(self._get(key, default)) if value is MISSING else value
 
     async def get_async(self, key: str, default: Any = None) -> Any:
         """Like `get`."""
+        if observers:
+            self._report_read()
         value = self._link.memory.near(key)
         return await run_async(self._get(key, default)) if value is MISSING else value
+
+    def _report_read(self) -> None:
+        """A cached task does not notice when an entry changes. `get_or_compute` only saves it work."""
+        if observers and not self.name.startswith("isthmus."):
+            observers[0]("isthmus.read", (f"reads the cache {self.name!r}",))
 
     def _get(self, key: str, default: Any) -> Steps[Any]:
         link = self._link
@@ -104,6 +114,7 @@ class Cache(Generic[T]):
         return await run_async(self._get_many(keys))
 
     def _get_many(self, keys: Iterable[str]) -> Steps[dict[str, T]]:
+        self._report_read()
         items = _named(keys)
         found: dict[bytes, units.Bytes] = {}
         for batch in _batches(items):
@@ -119,6 +130,7 @@ class Cache(Generic[T]):
         return await run_async(self._keys(prefix))
 
     def _keys(self, prefix: str, number: int = 0) -> Steps[list[str]]:
+        self._report_read()
         answer = yield from self._link.request(units.LIST, [(encode_key(prefix), b"")], 0, number)
         return sorted(key.decode() for key, _ in answer.reply.items)
 
@@ -241,7 +253,9 @@ class Cache(Generic[T]):
         returned to its caller, but not stored.
         """
         self._check_computation(compute, ttl)
-        value: T = self.get(key, MISSING)
+        value: T = self._link.memory.near(key)
+        if value is MISSING:
+            value = run(self._get(key, MISSING))
         if value is MISSING:
             with self._computing(key) as lock, lock:
                 value, version = run(self._read(key, units.WITH_LEASES))
@@ -255,7 +269,9 @@ class Cache(Generic[T]):
     ) -> T:
         """Like `get_or_compute`. `compute` may be a coroutine function."""
         self._check_computation(compute, ttl)
-        value = await self.get_async(key, MISSING)
+        value = self._link.memory.near(key)
+        if value is MISSING:
+            value = await run_async(self._get(key, MISSING))
         if value is MISSING:
             with self._computing(key) as lock:
                 async with lock:
@@ -325,12 +341,14 @@ class Cache(Generic[T]):
             raise KeyError(key)
 
     def __contains__(self, key: str) -> bool:
+        self._report_read()
         return run(self._link.request(units.CONTAINS, [(encode_key(key), b"")])).reply.number > 0
 
     def __iter__(self) -> Iterator[str]:
         return iter(self.keys())
 
     def __len__(self) -> int:
+        self._report_read()
         return run(self._link.request(units.COUNT, [])).reply.number
 
     def __bool__(self) -> bool:

@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any
 
-from isthmus_bridge.base.client_features import hooks
+from isthmus_bridge.base.client_features import hooks, observers
 from isthmus_bridge.tasks.chunks import run_chunk
 
 from ..._base import limits as client_limits
@@ -74,6 +74,8 @@ class Sender:
 
     def send(self, columns: Columns) -> Iterator[Chunk]:
         """Submit these calls in as few chunks as possible, and yield each at once."""
+        if observers:
+            observers[0]("isthmus.submit", (self._function, columns))
         try:
             with self._context():
                 future = self._submitted(columns)
