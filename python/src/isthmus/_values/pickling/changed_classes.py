@@ -45,7 +45,7 @@ class ChangedClasses:
         if is_of_script(kind):
             self.sent = [*self.sent[1 - _CLASSES_MAX :], _Sent(ref(kind), digest)]
 
-    def renew(self, classes: Iterable[type]) -> None:
+    def renew(self, classes: Iterable[object]) -> None:
         """A call has the current state of these classes, and gives it to its executor."""
         for sent in self.sent:
             watch = sent.watch
