@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -65,6 +66,45 @@ def test_each_run_starts_clean_and_its_client_is_told_of_its_files(driving, tmp_
     assert driving.submit(written.contents, second.task_id).result(SECONDS)["out.csv"] == b"1\n"
     eventually(lambda: second.task_id in caplog.text, "the warning")
     assert "has changed 'out.csv', 'tax.py', 'old.txt' only in its temporary folder" in caplog.text
+
+
+@celery_only
+@pytest.mark.parametrize(("result", "concurrency"), [("pickle", 1), ("neutral", 1), ("pickle", 2)])
+def test_the_callers_of_an_actor_are_told_of_its_files(driving, tmp_path, caplog, result, concurrency):
+    class Shell:
+        def __init__(self):
+            from isthmus_bridge.tasks.actors import resident
+
+            # An interpreter of Swift is an actor with neutral results that ends in this way.
+            resident.ends_with_process = result == "neutral"
+
+        def run(self, script):
+            return os.system(script)
+
+        def __stop__(self):
+            Path("last").touch()
+
+    with driving.options(result=result).actor(Shell, concurrency=concurrency) as shell:
+        shell.run("cat tax.py").result(SECONDS)
+        assert "has changed" not in caplog.text
+        shell.run("echo 1 > out.csv").result(SECONDS)
+        assert "this driver has changed 'out.csv' only in" in caplog.text
+        assert shell.actor_id in caplog.text
+    eventually(lambda: "has changed 'last', 'out.csv' only in" in caplog.text, "the last warning")
+    assert isthmus.fetch_files(driving, shell.actor_id, tmp_path) == [tmp_path / "last", tmp_path / "out.csv"]
+
+
+@celery_only
+def test_the_client_is_told_of_a_python_that_is_not_redirected(driving, caplog):
+    def drive():
+        from isthmus_bridge.drivers import unadapted
+
+        with subprocess.Popen(["python", "-Ic", "import sys; sys.stdin.read()"], stdin=subprocess.PIPE):
+            while not unadapted.found:
+                time.sleep(0.01)
+
+    driving.submit(drive).result(SECONDS)
+    eventually(lambda: "If that process uses Celery, start it without -I" in caplog.text, "the warning")
 
 
 @celery_only

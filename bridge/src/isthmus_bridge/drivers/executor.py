@@ -15,20 +15,22 @@ from typing import TYPE_CHECKING, Any, Final
 
 import _isthmus
 from isthmus_bridge.base import client_features
-from isthmus_bridge.drivers import current, limits, notes, run_folder, written
+from isthmus_bridge.drivers import current, limits, notes, run_folder, unadapted, written
+from isthmus_bridge.drivers.actor_notices import ActorNotices
+from isthmus_bridge.drivers.program import Program
 from isthmus_bridge.executors import main_loop, state
 from isthmus_bridge.runtime import finalization
 from isthmus_bridge.runtime.debugging import script_relay
 from isthmus_bridge.runtime.shipping.modules import MODULES, WORKING
 from isthmus_bridge.runtime.shipping.sessions import PLANNED, tenants
-from isthmus_bridge.tasks import endings
+from isthmus_bridge.tasks import calls, endings, results
+from isthmus_bridge.tasks.actors import resident
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
     from isthmus_bridge.runtime.shipping.folders import File
-    from isthmus_bridge.tasks import results
 
 __all__ = ["main"]
 
@@ -42,13 +44,15 @@ class _CommandNotes(str):
     __slots__ = ()
 
     def __call__(self) -> None:
-        _report_changes()
+        _report(_task()[0])
 
 
 class DriverExecutor(main_loop.Executor):
     """See the module."""
 
     _notes: Path | None = None
+    _notices: ActorNotices | None = None
+    """None once the end of an actor is reported, and for `isthmus run`, which brings its files back."""
 
     def serve(self) -> None:
         """See `Executor`."""
@@ -61,7 +65,9 @@ class DriverExecutor(main_loop.Executor):
             _await_clean_up()
             _prepare_environment(self._notes)
             script_relay.start()
+            unadapted.watch()
             _announce()
+            self._notices = ActorNotices(tenants.folder, _task()[0])
             if _isthmus.run_command(_CommandNotes(self._notes)):
                 raise state.RestoreError(_ENDED)
             current.adapter().install()
@@ -77,7 +83,26 @@ class DriverExecutor(main_loop.Executor):
                 )
         super()._end_with_value(value, call, codec)
 
+    def host_warning(self) -> str:
+        """See `Executor`."""
+        if isinstance(resident.instance, Program):
+            self._notices = None
+        return super().host_warning() or (self._notices.detail() if self._notices is not None else "")
+
+    def end(self) -> None:
+        """See `Executor`."""
+        super().end()
+        self._report_actor()
+
+    def _report_actor(self) -> None:
+        """Call it after `__stop__`, which may write files too."""
+        if self._notices is not None and self._actor_of is not None:
+            _report(self._notices.task)
+        self._notices = None
+
     def _end_host(self) -> None:
+        if isinstance(resident.instance, Program):
+            self._notices = None
         # An actor that is ended in order has not been stopped in its work.
         if self._notes is not None and not notes.unfinished:
             self._notes.unlink(missing_ok=True)
@@ -87,6 +112,12 @@ class DriverExecutor(main_loop.Executor):
         self, status: int, reason: int, detail: str, parts: tuple[results.Part, ...], neutral: bytes = b""
     ) -> None:
         if self._actor_of is not None:
+            if self._host is None:
+                self._report_actor()
+            elif status == endings.VALUE and (warning := self.host_warning()):
+                detail = detail or warning
+                parts = ((results.VALUE_PART, calls.NEUTRAL, neutral, ()),) if neutral else parts
+                neutral = b""
             super()._finish(status, reason, detail, parts, neutral)
             return
         words = _ENDED
@@ -98,7 +129,7 @@ class DriverExecutor(main_loop.Executor):
             self._notes.unlink(missing_ok=True)
             atexit._run_exitfuncs()
             self._flush()
-            _report_changes()
+            _report(_task()[0])
             words = finalization.ENDING + "its driver has ended"
         if metrics := sys.modules.get("isthmus_bridge.tasks.metric_reports"):
             metrics.reporter.flush()
@@ -134,9 +165,12 @@ def _announce() -> None:
         _tell(f"{written.NOTICE}has its packages, but the workers of {engine} do not: install them there\n")
 
 
-def _report_changes() -> None:
+def _report(task: str) -> None:
+    """Write what clients show of a driver that has ended."""
+    for warning in unadapted.found:
+        _tell(f"{written.NOTICE}{warning}\n")
     try:
-        _tell(written.notice(tenants.folder, _task()[0]) if tenants.folder else "")
+        _tell(written.notice(tenants.folder, task) if tenants.folder else "")
     except OSError as error:
         _tell(f"{written.NOTICE}may have changed files in its temporary folder: {error}\n")
 

@@ -9,6 +9,11 @@ SLOTS: Final = 8
 SLOTS_VARIABLE: Final = "ISTHMUS_DRIVER_SLOTS"
 LOOK_SECONDS: Final = 0.2
 """How soon the start or the end of a driver is noticed."""
+PROCESS_LOOK_SECONDS: Final = 0.1
+"""How often the processes of a driver are examined. Importing and using an engine's library takes longer."""
+FOLDER_LOOK_SECONDS: Final = 1.0
+FOLDER_LOOK_SHARE: Final = 0.02
+"""An actor looks for changed files after each call, for those seconds in all plus this share of its life."""
 CLEAN_UP_SECONDS: Final = 60.0
 """How long the engine may take to remove what a driver has left. Importing and connecting take seconds."""
 RESTART_SECONDS: Final = 2.0

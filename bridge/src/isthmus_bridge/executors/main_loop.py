@@ -329,6 +329,10 @@ class Executor:
         failure = self._setups.broken.get(session)
         return None if failure is None else endings.of_failed_setup(failure)
 
+    def host_warning(self) -> str:
+        """The detail for the outcome of a guest that has returned a value."""
+        return guests.host.warning
+
     def load(self, item: Work) -> tuple[Any, Sequence[Any], dict[str, Any], int]:
         """The function, the arguments and the codec of the result, for a host."""
         kind, session, function, payload, rest = item

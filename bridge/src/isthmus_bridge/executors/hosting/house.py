@@ -38,6 +38,9 @@ class Loader(Protocol):
     def refusal(self, session: int) -> endings.Ending | None:
         """How the tasks of a session end, if they cannot run here."""
 
+    def host_warning(self) -> str:
+        """The detail for the outcome of a guest that has returned a value. Any thread may ask."""
+
     def load(self, item: work.Work) -> tuple[Any, Sequence[Any], dict[str, Any], int]:
         """Unpickle a call."""
 
@@ -121,7 +124,7 @@ class House:
         if guest.warning and reason == endings.NO_REASON:
             detail = detail or guest.warning
         if status == endings.VALUE:
-            detail = detail or guests.host.warning
+            detail = detail or self.loader.host_warning()
         if guest.output is not None:
             written = guest.output.copy().items()
             most = OUTPUT_BYTES_PER_TASK_MAX if status == endings.VALUE else FAILURE_OUTPUT_BYTES_MAX

@@ -14,7 +14,7 @@ from typing import Final
 
 from isthmus_bridge.runtime.debugging import listener
 
-__all__ = ["describe"]
+__all__ = ["children", "describe"]
 
 #: The wait for the listeners, and then for a signalled thread. The worker waits 0.35 s for both together.
 _ANSWER_SECONDS, _DUMP_SECONDS = 0.2, 0.05
@@ -48,10 +48,17 @@ def _descendants() -> list[int]:
     """Parents come before their children."""
     found = [os.getpid()]
     for process in found:
-        for thread in _threads(process):
-            with contextlib.suppress(OSError):
-                found += map(int, (thread / "children").read_bytes().split())
+        found += children(process)
     return found[1:]
+
+
+def children(process: int) -> list[int]:
+    """The processes that any thread of this one has started; none if it has ended."""
+    found: list[int] = []
+    for thread in _threads(process):
+        with contextlib.suppress(OSError):
+            found += map(int, (thread / "children").read_bytes().split())
+    return found
 
 
 def _threads(process: int) -> list[Path]:
