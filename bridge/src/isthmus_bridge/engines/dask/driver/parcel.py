@@ -24,7 +24,7 @@ __all__ = ["Remote", "at_start", "engine", "loaded", "pack", "plugin"]
 
 at_start: Final[dict[str, str]] = {}
 """The variables of this process before the program ran."""
-_SENT: Final = ("values", "channel", "graph", "worker", "scheduler", "link", "stand_in", "process")
+_SENT: Final = ("values", "channel", "graph", "worker", "scheduler", "link", "stand_in", "copies", "process")
 """These modules are sent as text, so each imports only earlier ones, and nothing else of Isthmus."""
 _LOAD: Final = """
 import sys, types

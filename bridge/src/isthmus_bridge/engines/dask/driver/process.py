@@ -19,7 +19,7 @@ import socket
 import sys
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 import dask.config
 import distributed
@@ -28,6 +28,7 @@ from distributed.threadpoolexecutor import ThreadPoolExecutor
 from distributed.utils import has_arg, iscoroutinefunction, set_thread_state
 
 from isthmus_bridge.engines.dask.driver.channel import Channel, checked
+from isthmus_bridge.engines.dask.driver.copies import Copies
 from isthmus_bridge.engines.dask.driver.link import Link, separate_futures
 from isthmus_bridge.engines.dask.driver.stand_in import Worker
 from isthmus_bridge.engines.dask.driver.values import PRIVATE, libraries, seal, separate_tokens
@@ -37,8 +38,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from isthmus_bridge.engines.dask.driver.graph import Order
-
-_WRITING: Final = os.O_WRONLY | os.O_RDWR
 
 
 class _Values:
@@ -86,6 +85,7 @@ class _Process:
         self._actors = ThreadPoolExecutor(1, thread_name_prefix="Dask-Actor-Threads")
         self._busy: set[int] = set()
         self._moves: dict[str, str] = facts["moves"]
+        self._copies = Copies(list(self._moves.values()) if facts["has_driver"] else [])
         self._settings: Any = None
         self._background: set[Any] = set()
         self._variable = getattr(distributed.worker, PRIVATE["worker_variable"])
@@ -114,6 +114,7 @@ class _Process:
             os.kill(os.getpid(), signal.SIGKILL)
         finally:
             with contextlib.suppress(OSError, ValueError):
+                self._copies.look()
                 sys.stdout.flush()
                 sys.stderr.flush()
 
@@ -241,22 +242,6 @@ class _Process:
         importlib.invalidate_caches()
 
 
-def _report_writes(copies: list[str]) -> None:
-    """Say once that a file which a task writes will not reach the driver."""
-
-    def look(event: str, details: tuple[Any, ...]) -> None:
-        if event == "open" and copies and details[2] & _WRITING and not isinstance(details[0], int):
-            path = os.path.abspath(os.fsdecode(details[0]))
-            if path.startswith(tuple(copies)) and "__pycache__" not in path:
-                copies.clear()
-                sys.stderr.write(
-                    f"isthmus: a task writes {os.path.basename(path)} to its worker's copy of the folder, "
-                    "which the driver does not see: return the data, or write it to shared storage\n"
-                )
-
-    sys.addaudithook(look)
-
-
 def main(facts: dict[str, Any]) -> None:
     """See `worker.Plugin`."""
     os.set_inheritable(facts["descriptor"], False)
@@ -271,8 +256,6 @@ def main(facts: dict[str, Any]) -> None:
     libraries[:] = facts["libraries"]
     separate_tokens(facts["mark"].partition("-")[0])
     separate_futures(facts["mark"].partition("-")[0])
-    if facts["moves"] and facts["has_driver"]:
-        _report_writes([os.path.join(one, "") for one in facts["moves"].values()])
 
     async def serve() -> None:
         await _Process(facts).serve()

@@ -1,0 +1,76 @@
+"""Tells a driver, once, that a task writes to a worker's copy of its folder."""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import os
+import struct
+import sys
+from typing import Any, Final
+
+_WRITING: Final = os.O_WRONLY | os.O_RDWR
+#: `IN_MODIFY`, `IN_CLOSE_WRITE`, `IN_MOVED_TO` and `IN_CREATE`.
+_EVENTS: Final = 0x2 | 0x8 | 0x80 | 0x100
+#: A `struct inotify_event` ends with the length of the name that follows it.
+_HEAD: Final = struct.Struct("12xI")
+_CACHE: Final = "__pycache__"
+
+
+class Copies:
+    """Linux reports the writes of compiled code and of child processes. Python reports its own anywhere."""
+
+    def __init__(self, folders: list[str]) -> None:
+        self._untold = [os.path.join(one, "") for one in folders]
+        self._events = -1
+        if folders:
+            sys.addaudithook(self._audit)
+            self._events = _watch(folders)
+
+    def _audit(self, event: str, details: tuple[Any, ...]) -> None:
+        if event == "open" and self._untold and details[2] & _WRITING and not isinstance(details[0], int):
+            path = os.path.abspath(os.fsdecode(details[0]))
+            if path.startswith(tuple(self._untold)) and _CACHE not in path:
+                self._tell(os.path.basename(path))
+
+    def look(self) -> None:
+        """Call it when code of the driver has run, before its result is sent."""
+        with contextlib.suppress(BlockingIOError):
+            while self._untold and self._events >= 0:
+                for name in _names(os.read(self._events, 1 << 16)):
+                    if self._untold and name and name != _CACHE:
+                        self._tell(name)
+
+    def _tell(self, name: str) -> None:
+        self._untold.clear()
+        # With this beginning, a client shows the line even if it does not forward output.
+        sys.stderr.write(
+            f"isthmus: this driver does not see that a task writes {name} to its worker's copy of the "
+            "folder: return the data, or write it to shared storage\n"
+        )
+
+
+def _watch(folders: list[str]) -> int:
+    """A descriptor of inotify for these folders and those in them; -1 if the system gives none."""
+    events: int = -1
+    is_complete = False
+    if sys.platform == "linux":
+        library = ctypes.CDLL(None)
+        events = library.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
+        inner = (path for top in folders for path, _, _ in os.walk(top) if _CACHE not in path)
+        is_complete = all(library.inotify_add_watch(events, os.fsencode(one), _EVENTS) >= 0 for one in inner)
+    if not is_complete:
+        sys.stderr.write(
+            "isthmus: this driver has a worker that cannot watch its copy of the folder with inotify, so "
+            "files that compiled code writes there are lost: write them to shared storage\n"
+        )
+    return events
+
+
+def _names(data: bytes) -> list[str]:
+    names, place = [], 0
+    while place < len(data):
+        start = place + _HEAD.size
+        place = start + _HEAD.unpack_from(data, place)[0]
+        names.append(data[start:place].rstrip(b"\0").decode(errors="replace"))
+    return names
