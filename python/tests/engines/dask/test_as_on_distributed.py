@@ -23,6 +23,7 @@ import numpy as np
 import pandas as pd
 import pytest
 import xarray as xr
+from dask.utils import SerializableLock
 
 import isthmus
 from isthmus import Client
@@ -106,6 +107,39 @@ def test_a_lock_of_isthmus_can_be_given(cluster: Client, tmp_path: Path) -> None
     lock: Any = cluster.lock("store")
     da.store(da.ones(2, chunks=1), exclusive(tmp_path), lock=lock, scheduler=cluster)
     assert len(list(tmp_path.iterdir())) == 2
+
+
+@pytest.mark.parametrize("target", ["array", "netcdf"])
+def test_graphs_whose_writers_do_not_exclude_each_other_warn(tmp_path: Path, target: str) -> None:
+    gate, lock = tmp_path / "gate", SerializableLock()
+
+    def held(part: Any) -> Any:
+        while not gate.exists():
+            time.sleep(0.01)
+        return part
+
+    def writer(name: str) -> Any:
+        source = da.ones(1, name=name).map_blocks(held, meta=np.ones(0))
+        if target == "netcdf":
+            data = xr.Dataset({name: ("x", source)})
+            return data.to_netcdf(tmp_path / "a.nc", mode="w" if name == "a" else "a", compute=False)
+        (tmp_path / name).mkdir()
+        return da.store(source, exclusive(tmp_path / name), lock=lock, compute=False)
+
+    first, second, third = map(writer, "abc")
+    with Client(slots=1, backends=["futures?slots=1"]) as client:
+        native, engine = client.options(backend="native"), client.options(backend="futures")
+        futures = [native.compute(first), native.compute(second)]
+        try:
+            with pytest.warns(RuntimeWarning, match="writers do not exclude each other"):
+                futures.append(engine.compute(third))
+        finally:
+            gate.touch()
+        isthmus.wait(futures, timeout=120)
+        if target == "array":
+            # Warnings are errors here.
+            for view in (engine, engine, native):
+                view.compute(first).result(120)
 
 
 @pytest.mark.long

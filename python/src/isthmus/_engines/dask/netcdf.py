@@ -60,6 +60,15 @@ def _reduce_store(store: Any) -> Any:
     return object.__new__, (type(store),), *rest
 
 
+def file_of(target: Any) -> str | None:
+    """The real path of the netCDF file, if this array of xarray is in one that tasks can open."""
+    store: Any = getattr(target, "datastore", None)
+    if type(store) not in reducers() or type(store._manager).__name__ != "CachingFileManager":
+        return None
+    path = store._manager.__getstate__()[1][0]
+    return os.path.realpath(path) if isinstance(path, str) else None
+
+
 def restored(kind: Any, state: tuple[Any, ...]) -> Any:
     """Create a manager of a file from its state."""
     manager = kind.__new__(kind)

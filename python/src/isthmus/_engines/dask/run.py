@@ -30,7 +30,7 @@ from ..._tasks.task import Node, TaskFunction
 from ..._tasks.ties.functions import find, resolved
 from ...future import Future
 from ...options import SwiftFunction, TaskOptions
-from . import limits
+from . import limits, shared_locks
 from .annotations import Annotations
 from .callbacks import Observer, are_active, observed
 from .constants import Constants
@@ -126,13 +126,25 @@ class Run:
         future = source.submit_whole(self._submitter, self._options, form)
         if future is not None:
             self._tasks.append(future.sequence)
+            self._note_locks(source)
         return future
+
+    def _note_locks(self, source: Source) -> None:
+        tasks, ledger = self._tasks, self._ledger
+
+        def has_tasks_left() -> bool | None:
+            return any(one in ledger.table for one in tuple(tasks)) if tasks else None
+
+        if source.locks:
+            shared_locks.note(self, source.locks, has_tasks_left)
 
     def nodes_of(self, source: Source) -> Mapping[Any, Any]:
         """The nodes to submit one by one. Their tasks will get their annotations."""
         self.annotations = source.annotations or None
         self._settings = {SETTINGS: source.settings} if source.settings else {}
-        return source.nodes(self._engine, self._options)
+        nodes = source.nodes(self._engine, self._options)
+        self._note_locks(source)
+        return nodes
 
     @as_futures()
     def submit_all(self, plan: Plan) -> dict[Any, Any]:

@@ -47,6 +47,8 @@ class Source:
         self._held: dict[Any, Any] = {}
         self._nodes = self._with_futures(_mapping(self.annotations.graph))
         self.settings = settings.pickled()
+        #: Those of `Writers`, once the graph has been prepared for the place where it runs.
+        self.locks: Mapping[str, Exclusion] = {}
 
     def _with_futures(self, nodes: Mapping[Any, Any]) -> Mapping[Any, Any]:
         """Add a node for each future. Of many, Dask's optimizers have left only the key."""
@@ -74,6 +76,7 @@ class Source:
         nodes = without_peers(writers.guarded(self._nodes), self._wanted)
         nodes = without_files(nodes, self._wanted, not self.annotations and not writers.ordered)
         nodes = writers.in_turns(nodes, self._wanted)
+        self.locks = writers.locks
         self.annotations.keys = nodes.keys()
         return nodes
 
@@ -91,7 +94,9 @@ class Source:
             return None
         if is_tied or barriers(nodes):
             options = tied_to("dask", options)
-        nodes = Writers(lambda: "dask").guarded(nodes)
+        writers = Writers(lambda: "dask")
+        nodes = writers.guarded(nodes)
+        self.locks = writers.locks
         layers = self._layers(without_files(nodes, self._wanted, not self.annotations), options)
         options = replace(options, retries=None, quiet=form == "outcomes", name=options.name or "dask graph")
         return self._submit(submitter, layers, options, form)

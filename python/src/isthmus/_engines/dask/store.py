@@ -34,6 +34,8 @@ class Writers:
         self._key: Any = None
         #: For the nodes that `in_turns` has to keep apart, the names of their locks.
         self.ordered: dict[Any, set[str]] = {}
+        #: The kind of each lock that the graph takes by a name, or for a netCDF file.
+        self.locks: dict[str, Exclusion] = {}
 
     def guarded(self, nodes: Mapping[Any, Any]) -> Mapping[Any, Any]:
         """The graph, in which they refuse a target in memory, and take their lock in the whole cluster."""
@@ -74,6 +76,9 @@ class Writers:
         if function is DASK.execute_subgraph:
             steps = {key: self._node(step) for key, step in args[0].items()}
             is_same = all(map(operator.is_, steps.values(), args[0].values()))
+            if not is_same:
+                # The target of a fused writer is an argument of the whole subgraph.
+                self._note_netcdf_files(args)
             inner = (args[0] if is_same else steps, *map(self._node, args[1:]))
         else:
             inner = tuple(map(self._node, args))
@@ -89,10 +94,23 @@ class Writers:
             kwargs = kwargs | {"lock": local}
         else:
             shared = None
+        if isinstance(shared, str):
+            self.locks[shared] = self._exclusion()
+        self._note_netcdf_files(args)
         if isinstance(shared, str) and self._exclusion() == "order":
             self.ordered.setdefault(self._key, set()).add(shared)
         name = f"isthmus_bridge.runtime.dask_writes:{'store' if kind == 'store_chunk' else 'call'}"
         return by_name(), (name, self._exclusion(), shared, function, *inner), kwargs
+
+    def _note_netcdf_files(self, args: tuple[Any, ...]) -> None:
+        """A target of xarray takes its own lock, which is named after its file; see `netcdf.FileLock`."""
+        for argument in args:
+            target = argument.value if type(argument) is self._dask.DataNode else argument
+            if type(target).__module__.startswith("xarray.backends."):
+                from .netcdf import file_of
+
+                if path := file_of(target):
+                    self.locks[path] = self._exclusion()
 
     def _locks(self, lock: Any) -> tuple[Any, Any]:
         """What is held around the function of Dask, and the lock that the function gets."""

@@ -1,0 +1,44 @@
+"""Warns if graphs that run at the same time have one write lock, which does not hold between them.
+
+`distributed` has one kind of lock. Here, the kind depends on where a graph runs; see `writes.Exclusion`.
+"""
+
+from __future__ import annotations
+
+import threading
+import weakref
+from collections.abc import Callable, Mapping
+from typing import Any, Final, NamedTuple
+
+from isthmus_bridge.engines.dask.writes import Exclusion
+
+from ..._tasks.ties.rule import warn
+
+
+class _Graph(NamedTuple):
+    run: weakref.ref[Any]
+    locks: Mapping[str, Exclusion]
+    has_tasks_left: Callable[[], bool | None]
+
+    def is_running(self) -> bool:
+        left = self.has_tasks_left()
+        return self.run() is not None if left is None else left
+
+
+_lock: Final = threading.Lock()
+_graphs: Final[list[_Graph]] = []
+
+
+def note(run: object, locks: Mapping[str, Exclusion], has_tasks_left: Callable[[], bool | None]) -> None:
+    """`run` computes a graph with these locks. `has_tasks_left` returns None before its first task."""
+    with _lock:
+        _graphs[:] = [one for one in _graphs if one.is_running()]
+        others = [one.locks for one in _graphs if one.run() is not run]
+        _graphs.append(_Graph(weakref.ref(run), locks, has_tasks_left))
+    pairs = {(locks[name], other[name]) for other in others for name in locks.keys() & other.keys()}
+    if any(ours != theirs or ours == "order" for ours, theirs in pairs):
+        warn(
+            "this graph shares a write lock or a netCDF file with a graph that is still running, but their "
+            "writers do not exclude each other where they run, so data may be corrupted. Compute both in one "
+            'call, or one after the other, or run both with backend="native"'
+        )
