@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import subprocess
@@ -129,6 +130,31 @@ def test_a_map_keeps_the_context_of_its_call(client, receiver):
         results = client.map(abs, iter(range(6)), chunksize=1, buffersize=1)
     assert list(results) == list(range(6))
     assert len(spans(6)) == 6
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_failed_element_marks_the_span_of_its_chunk(client, spans, is_async):
+    async def inverse(number):
+        return 1 / number
+
+    function = inverse if is_async else lambda number: 1 / number
+    results = client.map(function, [1, 1, 2, 0], chunksize=2)
+    assert [next(results) for _ in range(3)] == [1, 1, 0.5]
+    with pytest.raises(ZeroDivisionError):
+        next(results)
+    assert sorted(span.failed for span in spans(2)) == [False, True]
+
+
+def test_the_maps_of_a_pool_keep_the_context_of_their_call(client, receiver):
+    async def read(results):
+        return [one async for one in results]
+
+    with client.actor_pool(tasks.Plain, size=1) as pool:
+        with receiver.request() as spans:
+            results = pool.map("run", range(3), buffersize=1)
+            later = pool.map_async("run", range(3), buffersize=1)
+        assert list(results) == asyncio.run(read(later)) == [0, 1, 2]
+        assert len(spans(12)) == 12
 
 
 @pytest.mark.parametrize("kind", [tasks.Plain, tasks.Awaiting])

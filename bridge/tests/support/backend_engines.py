@@ -223,6 +223,11 @@ def total(self, *prices, discount=0):
 def add(one, other):
     return one + other
 
+@app.task(name="shop.count")
+def count():
+    from isthmus import metrics
+    metrics.counter("orders_total").add()
+
 @app.task(name="shop.sum")
 def add_up(numbers):
     return sum(numbers)

@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
-from isthmus_bridge.tasks.errors import FailedChunk, Failure, describe
+from isthmus_bridge.tasks.errors import FailedChunk, Failure, describe, element_errors
 from isthmus_bridge.tasks.function_state import state_of
 from isthmus_bridge.values import columns, neutral
 
@@ -127,12 +127,19 @@ def _run(
     except TaskCancelled:
         raise
     except BaseException as error:
-        failure = describe(error)
+        failure = _failed(error)
     if state is not None:
         state.check(function)
     if values and type(values[0]) is CoroutineType:
         return _awaited(function, values, failure, _Keeper(len(values), is_neutral=is_neutral))
     return _ended(function, values, failure)
+
+
+def _failed(error: BaseException) -> Failure:
+    """Describe the exception of an element, and let the hooks see it. That of the earliest comes last."""
+    if (errors := element_errors.get()) is not None:
+        errors.append(error)
+    return describe(error)
 
 
 def _ended(function: Any, values: list[Any], failure: Failure | None) -> Chunk:
@@ -159,7 +166,7 @@ async def _awaited(function: object, waiting: list[Any], failure: Failure | None
                     other.close()
             if isinstance(error, TaskCancelled) or coroutine.reason:
                 raise
-            return values, describe(error)
+            return values, _failed(error)
     return _ended(function, values, failure)
 
 

@@ -6,6 +6,7 @@ import copyreg
 import os
 import pickle
 import traceback
+from contextvars import ContextVar
 from typing import Any, NamedTuple
 
 from isthmus_bridge.base.limits import (
@@ -19,7 +20,7 @@ from isthmus_bridge.pickles import rebuilding
 from isthmus_bridge.pickles.pickling import dump_by_value
 from isthmus_bridge.values.neutral import Packed
 
-__all__ = ["FailedChunk", "Failure", "describe", "exception_name"]
+__all__ = ["FailedChunk", "Failure", "describe", "element_errors", "exception_name"]
 
 _RAISED_BY_CLASSES = (Exception, SystemExit, GeneratorExit)
 """Exceptions that methods of an exception's class may raise while it is described.
@@ -68,6 +69,10 @@ class FailedChunk(Packed):
     def __init__(self, data: bytes, failure: Failure) -> None:
         super().__init__(data)
         self.failure = failure
+
+
+element_errors: ContextVar[list[BaseException] | None] = ContextVar("isthmus_element_errors", default=None)
+"""Inside hooks, where a chunk of `map` leaves the exception that it returns as a part of its value."""
 
 
 def exception_name(error: BaseException) -> str:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from isthmus_bridge.base.client_features import hooks as _hooks
 from isthmus_bridge.base.released_names import keep_released_names
+from isthmus_bridge.tasks.errors import element_errors
 from isthmus_bridge.values import envelopes
 
 if TYPE_CHECKING:
@@ -180,7 +181,20 @@ def around(fields: dict[str, Any], receiver: str, task: str | None, attempt: int
             manager = hook.around(arrival)
             manager.__enter__()
             stack.push(functools.partial(_leave, manager))
-        yield
+        if task is None:
+            yield
+            return
+        errors: list[BaseException] = []
+        token = element_errors.set(errors)
+        try:
+            yield
+        finally:
+            element_errors.reset(token)
+        if errors:
+            error = errors.pop()
+            # The chunk has a value with this exception and the earlier results, which no hook may replace.
+            with contextlib.suppress(Exception, type(error)):
+                stack.pop_all().__exit__(type(error), error, error.__traceback__)
 
 
 def _leave(manager: contextlib.AbstractContextManager[object], *exception: Any) -> None:

@@ -66,6 +66,7 @@ class Reporter:
             return
         if not self._outlets:
             self._warn_in_child_of_task()
+            self._warn_in_celery_task()
             return
         timer = threading.Timer(METRIC_REPORT_SECONDS, self._tick)
         timer.name, timer.daemon = "isthmus metrics", True
@@ -86,6 +87,22 @@ class Reporter:
         # Log records of a forked child stay in its memory. The process may have closed the descriptor.
         with contextlib.suppress(OSError):
             os.write(2, _NO_OUTLET)
+
+    def _warn_in_celery_task(self) -> None:
+        """A task that a Celery app has registered stores its own result, which has no room for a report."""
+        task = getattr(sys.modules.get("celery"), "current_task", None)
+        if self._has_warned or not task or task.name == "isthmus.run":
+            return
+        if task.request.called_directly or task.request.is_eager:
+            return
+        import logging
+
+        self._has_warned = True
+        logging.getLogger("isthmus").warning(
+            "the Celery task %s has recorded a metric, which may never reach Isthmus: open an "
+            "`isthmus.Client(address)` in this process, or submit a function that is not a Celery task",
+            task.name,
+        )
 
     def _tick(self) -> None:
         self._is_due = False

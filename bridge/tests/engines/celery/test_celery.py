@@ -46,6 +46,12 @@ def test_registered_tasks_are_called_by_name(client: TaskView, shop: Any) -> Non
     assert "has ignore_result" in str(client.submit(shop.mute).exception(SECONDS))
 
 
+@pytest.mark.engines("celery")
+def test_a_registered_task_warns_of_its_metrics(client: TaskView, engine: Celery, shop: Any) -> None:
+    client.submit(shop.count).result(SECONDS)
+    assert "the Celery task shop.count has recorded a metric" in (engine.folder / "worker.log").read_text()
+
+
 def test_a_registered_task_is_a_function_of_its_own() -> None:
     # Otherwise Isthmus would confuse it with other callables when it learns where functions run best.
     def wrap() -> None: ...

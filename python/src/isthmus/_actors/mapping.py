@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import TimeoutError as FutureTimeoutError
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any
+
+from isthmus_bridge.base.client_features import hooks
 
 from .._base.durations import Duration
 from .._services.handle import check_integer
@@ -24,6 +27,11 @@ class Feeder:
 
     def __init__(self, concurrency: int, width: int) -> None:
         self._concurrency, self.width = concurrency, width
+        self._context: Callable[[], AbstractContextManager[None]] = nullcontext
+        if hooks:
+            from isthmus_bridge.tasks.hooks import pinned
+
+            self._context = pinned()
 
     def engine(self) -> Engine:
         """That of the calls."""
@@ -59,7 +67,9 @@ class Feeder:
                 began = time.monotonic()
                 while has_rows and len(pending) < ahead and self.has_room(depth):
                     try:
-                        pending.append(self.submit(next(rows)))
+                        row = next(rows)
+                        with self._context():
+                            pending.append(self.submit(row))
                     except Exception as error:
                         # It is raised after the earlier results.
                         has_rows, failure = False, None if isinstance(error, StopIteration) else error

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterator
+from contextvars import copy_context
 from functools import partial
 from typing import Any, Final, TypeVar
 
@@ -19,8 +20,11 @@ class AsyncResults(AsyncIterator[T]):
     def __init__(self, start: Callable[[], Iterator[T]]) -> None:
         import asyncio
 
+        # The calls belong to the code that has made the map, and not to its first reader.
+        context = copy_context()
+
         def results() -> Iterator[T]:
-            yield from start()
+            yield from context.run(start)
 
         self._next_result: Callable[[], T] = partial(next, results(), _END)
         self._threads = Threads(1)
