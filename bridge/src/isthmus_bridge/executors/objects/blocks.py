@@ -14,13 +14,12 @@ from isthmus_bridge.executors.objects import (
     awaiting,
     locks,
     overlaps,
-    running_loop,
     scopes,
     table,
     thrown,
 )
 from isthmus_bridge.executors.objects.limits import LOCK_POLL_SECONDS
-from isthmus_bridge.executors.objects.settings import Snapshot
+from isthmus_bridge.executors.objects.settings import Snapshot, package_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -60,7 +59,7 @@ class Context:
         """Enter the context. Swift calls `leave` afterwards, whatever happens."""
         is_generator = isinstance(self._manager, contextlib._GeneratorContextManagerBase)
         maker = getattr(self._manager, "func", None) if is_generator else type(self._manager)
-        package = running_loop.package_of(maker)
+        package = package_of(maker)
         self._shared_name = overlaps.name_if_shared(maker)
         # A lock waits for the other task, and an asynchronous manager may do so.
         if self._shared_name and self._lock is None and not self._is_asynchronous:

@@ -14,7 +14,7 @@ import sys
 import warnings
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.executors.objects import running_loop, scopes, settings, table
+from isthmus_bridge.executors.objects import scopes, settings, table
 from isthmus_bridge.executors.objects.limits import WITH_PLACES_KEPT_MAX
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ def name_if_shared(maker: Any) -> str | None:
 
 def is_eager(kind: type) -> bool:
     """Whether a manager of this class takes effect before it is entered."""
-    return EAGER.get(kind.__name__) == running_loop.package_of(kind)
+    return EAGER.get(kind.__name__) == settings.package_of(kind)
 
 
 def note_caller(caller: int) -> None:

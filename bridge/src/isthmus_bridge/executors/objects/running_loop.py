@@ -13,7 +13,7 @@ import functools
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.executors.objects import awaiting, scopes, top_level
+from isthmus_bridge.executors.objects import awaiting, scopes, settings, top_level
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -25,11 +25,6 @@ _RUNS_A_LOOP = frozenset({"run", "run_forever", "run_until_complete"})
 
 _shown: list[tuple[Any, Any]] = []
 """The loop and the task that the main thread's call sees as running, if any."""
-
-
-def package_of(thing: Any) -> str:
-    """The top-level package of a function or class."""
-    return str(getattr(thing, "__module__", "")).partition(".")[0].lstrip("_")
 
 
 def call(function: Any, args: Sequence[Any], kwargs: dict[str, Any], owns_block: bool) -> Any:
@@ -51,7 +46,7 @@ def call(function: Any, args: Sequence[Any], kwargs: dict[str, Any], owns_block:
 
 
 def _prepare(function: Any, owns_block: bool) -> Runner | None:
-    package = package_of(function)
+    package = settings.package_of(function)
     if len(scopes.opened) == 1 and not scopes.ROOT.runner and package not in {"asyncio", "anyio"}:
         return None
     chain = scopes.present().chain()

@@ -207,3 +207,8 @@ def _of_torch() -> Iterator[Setting]:
             (torch.get_autocast_dtype, torch.set_autocast_dtype),
         ):
             yield Setting((read, device), functools.partial(read, device), functools.partial(write, device))
+
+
+def package_of(thing: Any) -> str:
+    """The top-level package of a function or class."""
+    return str(getattr(thing, "__module__", "")).partition(".")[0].lstrip("_")
