@@ -37,6 +37,29 @@ struct BindingTests {
         #expect(error?.pythonException?.message == "tea")
     }
 
+    @Test func `A struct that drops the fields of a subclass warns once`() async throws {
+        let source = """
+            import dataclasses, shop
+            @dataclasses.dataclass
+            class Aisle(shop.Category):
+                number: int = 7
+            def aisle(): return Aisle("tea")
+            """
+        let quiet = try await libraryWarnings {
+            _ = try await shop.price(line: tea)
+            _ = try await shop.ancestors(category: .init(name: "tea"))
+        }
+        #expect(quiet == [])
+        let lines = try await libraryWarnings {
+            for _ in 0..<2 {
+                let aisle = TaskFunction.python(source: source, name: "aisle")
+                let category = try await client.submit(aisle, as: Shop.Category.self).value
+                #expect(category.name == "tea")
+            }
+        }
+        #expect(lines.count == 1 && lines[0].contains("name, parent, number"))
+    }
+
     @Test func `An omitted field has its default, and nil is None`() async throws {
         let usual = try await shop.price(line: tea).line
         #expect(usual.note == "fragile" && usual.shelf == "top" && usual.id != nil)

@@ -52,6 +52,8 @@ private struct Sale: Codable, Equatable {
         #expect(try await python.repr(literal).value(as: String.self) == expected)
         #expect(try await client.submit(.python("builtins:repr"), literal, as: String.self).value == expected)
         #expect(try await python.dict(a: handle, b: Py([1, 0.5])).repr() == "{'a': (1,), 'b': [1, 0.5]}")
+        let typedBySwift = try await python.dict(a: handle, b: ["b": 1, "a": 2.5]).repr()
+        #expect(typedBySwift == "{'a': (1,), 'b': {'a': 2.5, 'b': 1.0}}")
         #expect(try await python.dict(PythonKeywords(Py(["b": 1, "a": 0.5]))).repr() == "{'b': 1, 'a': 0.5}")
     }
 
