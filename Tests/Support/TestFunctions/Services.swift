@@ -24,6 +24,12 @@ func registerServiceFunctions(in registry: inout TaskRegistry) {
         guard let context = TaskContext.current else { throw Oops(description: "not in a task") }
         return try await context.client
     }
+    // Sets the event that is named like the rate, and waits for the one that is named like the file.
+    registry.register("writeAndWait") { (path: String, rate: String) async throws -> Bool in
+        try Data(rate.utf8).write(to: URL(filePath: path))
+        try await client().event(rate).set()
+        return try await client().event(path).wait()
+    }
     registry.register("reportHalf") { () async throws -> Bool in
         try await TaskContext.current?.reportProgress(1, of: 2, message: "half") ?? false
     }

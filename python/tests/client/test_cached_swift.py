@@ -67,6 +67,21 @@ def test_a_call_runs_again_if_its_file_has_changed_or_gone(cached, tmp_path, way
     assert trained(0.1) == ("", 0.1)
 
 
+def test_calls_that_write_one_file_at_the_same_time_are_reported(client, tmp_path, caplog):
+    def written(rate):
+        future = client.options(cache=True).submit(isthmus.swift("writeAndWait"), model, rate)
+        assert client.event(rate).wait(60)
+        return future
+
+    model = str(tmp_path / "model")
+    futures = [written("0.1"), written("0.5")]
+    client.event(model).set()
+    assert [future.result() for future in futures] == [True, True]
+    assert f"cached calls have written {model} at the same time" in caplog.text
+    alone = written("0.7")
+    assert (alone.result(), alone.outcome.detail) == (True, "")
+
+
 def test_a_file_among_the_arguments_is_an_input(cached, tmp_path):
     def detail():
         future = cached.submit(draw, {str(tmp_path / "data"): 1})

@@ -64,11 +64,16 @@ final class CachedCall: Sendable {
         let lease = await self.lease(key, in: store)
         defer { lease?.release() }
         var watch = FileWatch()
+        let shared = SharedOutputs()
         let value = try await function.body.call(arguments)
         // A function may answer a cancellation with a part of its result.
         try Task.checkCancellation()
         let named = try ExecutorContext.summary.get().files.map { NeutralValue.string($0) }
         let files = watch.states(arguments: named + [initializer] + arguments, result: value)
+        if let warning = await shared.warning(about: watch.outputs) {
+            note.withLock { $0 = warning }
+            return (value, false)
+        }
         guard let libraries = ExecutorContext.laterLibraries() else {
             note.withLock {
                 $0 = "the result was not stored: a loaded library has been replaced. Restart the worker"

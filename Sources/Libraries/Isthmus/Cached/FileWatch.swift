@@ -23,6 +23,8 @@ struct FileWatch {
     private let writtenBefore = FileWatch.bytesWritten
     /// Says what a hit will not notice, once `states` has been called.
     private(set) var warning: String?
+    /// The files that the call names and that have changed during it, likewise.
+    private(set) var outputs: [String] = []
 
     /// Includes the child processes that have ended.
     private static var bytesWritten: UInt64? { KernelFile("/proc/self/io")["write_bytes"] }
@@ -44,6 +46,7 @@ struct FileWatch {
                 continue
             }
             if status.isFile { files.insert(path) }
+            if status.isFile, isRecent(Int128(status.modified * 1e9)) { outputs.append(path) }
             guard status.isFolder else { continue }
             let isOutput = isReturned && isRecent(Int128(status.modified * 1e9))
             let entries = FileState.entries(below: path, countMax: isOutput ? .max : countMax)
