@@ -35,7 +35,9 @@ enum ExecutorContext {
     /// Covers the image that runs, also if a build has replaced its file since.
     static let summary = Result { () throws -> Summary in
         let image = NeutralBuffer(try Data(contentsOf: URL(filePath: "/proc/self/exe")))
-        let variables = start.environment.filter { mayRead($0, image: image) }.sorted()
+        // A debug build has all names in one piece, and would take seconds for this.
+        let halves = _isDebugAssertConfiguration() ? [] : upperHalves(ofConstantsIn: image.array)
+        let variables = start.environment.filter { mayRead($0, image: image, halves: halves) }.sorted()
         let loaded = loadedLibraries()
         let libraries = start.libraries.map { path -> String in
             // The code of a library that was replaced or cannot be read is unknown, so it equals no other.
@@ -80,10 +82,23 @@ enum ExecutorContext {
         return paths.filter { path in path != executable && !memory.contains { path.hasPrefix($0) } }
     }
 
+    /// The last four bytes of each instruction of x86-64 that loads a 64-bit constant which begins as a text.
+    private static func upperHalves(ofConstantsIn code: [UInt8]) -> Set<[UInt8]> {
+        var halves: Set<[UInt8]> = []
+        // `movabs` is the prefix 0x48 or 0x49, an opcode from 0xB8 to 0xBF, and the constant.
+        for place in 0..<max(0, code.count - 9) {
+            guard code[place] & 0xFE == 0x48, code[place + 1] & 0xF8 == 0xB8 else { continue }
+            let constant: [UInt8] = Array(code[(place + 2)..<(place + 10)])
+            let isText = constant[..<4].allSatisfy { $0 >= 0x20 && $0 < 0x7F }
+            if isText { halves.insert(Array(constant[4...])) }
+        }
+        return halves
+    }
+
     /// Swift reads the whole environment at once, so only the names in the executable tell what it uses.
     ///
     /// - Parameter variable: `NAME=value`.
-    private static func mayRead(_ variable: String, image: NeutralBuffer) -> Bool {
+    private static func mayRead(_ variable: String, image: NeutralBuffer, halves: Set<[UInt8]>) -> Bool {
         let name = String(variable.prefix { $0 != "=" })
         if sessionVariables.contains(name) || sessionPrefixes.contains(where: { name.hasPrefix($0) }) {
             return false
@@ -93,6 +108,9 @@ enum ExecutorContext {
         if part.count <= 15 {
             #if arch(x86_64)
                 part = Array(part.prefix(8))
+                // It may also compute the first piece from another constant with the same upper half.
+                let padded = part + [UInt8](repeating: 0, count: 8 - part.count)
+                if part.count > 4, halves.contains(Array(padded[4...])) { return true }
             #else
                 return true
             #endif
