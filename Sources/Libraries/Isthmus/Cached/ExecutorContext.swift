@@ -23,6 +23,8 @@ enum ExecutorContext {
         "_",
     ]
     private static let sessionPrefixes = ["CONDA_", "ISTHMUS_", "LD_", "PYTHON", "SSH_", "XDG_"]
+    /// Unlike `#if DEBUG`, this lets every build compile the code for both.
+    private static let isDebugBuild = _isDebugAssertConfiguration()
     /// Linux appends this to the path of a mapped file that has been replaced.
     private static let deleted = " (deleted)"
 
@@ -36,7 +38,7 @@ enum ExecutorContext {
     static let summary = Result { () throws -> Summary in
         let image = NeutralBuffer(try Data(contentsOf: URL(filePath: "/proc/self/exe")))
         // A debug build has all names in one piece, and would take seconds for this.
-        let halves = _isDebugAssertConfiguration() ? [] : upperHalves(ofConstantsIn: image.array)
+        let halves = isDebugBuild ? [] : upperHalves(ofConstantsIn: image.array)
         let variables = start.environment.filter { mayRead($0, image: image, halves: halves) }.sorted()
         let loaded = loadedLibraries()
         let libraries = start.libraries.map { path -> String in
