@@ -108,6 +108,15 @@ package struct Keys: ParsableCommand {
         switch change.awaitAnswer() {
         case .confirmed:
             try Screen.show("\(confirmed) Copy `authorized` to all other schedulers.\n")
+        case .confirmedExceptStandbys:
+            try Screen.show("The schedulers that use \(folder) have ended the sessions of this key.\n")
+            let warning = """
+                warning: \(otherwise) after a failover to a standby that uses another folder, because no \
+                such standby has confirmed this. Copy `authorized` to each of them, and check that it logs \
+                "the list of keys has changed".
+
+                """
+            try Screen.show(Array(warning.escapingControls(keepsLines: true).utf8), on: .error)
         case .noScheduler:
             try Screen.show(
                 """

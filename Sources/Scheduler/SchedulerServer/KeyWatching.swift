@@ -11,8 +11,10 @@ extension AllowListWatch {
                 switch look() {
                 case .changed(let added, let revoked):
                     wake()
+                    let isPartial = mayHaveStandbys && !revoked.isEmpty
+                    let advice = "; other schedulers admit the revoked keys until they have this list too"
                     logger.notice(
-                        "the list of keys has changed",
+                        "the list of keys has changed\(isPartial ? advice : "")",
                         metadata: [
                             "added": "\(added.joined(separator: ", "))",
                             "revoked": "\(revoked.joined(separator: ", "))",

@@ -182,7 +182,9 @@ package final class SchedulerService: Service {
             addresses.append(address)
         }
         var acceptor = AcceptorConfiguration(addresses: addresses, keys: keys, epoch: Epoch(0))
-        if configuration.watchesKeys { acceptor.keyWatch = keys.map(AllowListWatch.init) }
+        if configuration.watchesKeys, let keys {
+            acceptor.keyWatch = AllowListWatch(keys, mayHaveStandbys: leaderLease != nil)
+        }
         acceptor.leavesSockets = configuration.leavesSocket
         acceptor.sessionsMax = Limits.sessionsMax + Limits.workersMax
         acceptor.clientLease = configuration.clientLease

@@ -34,16 +34,19 @@ package final class AllowListWatch: Sendable {
         var isUnusable = false
     }
 
+    package let mayHaveStandbys: Bool
     private let path: String
     private let state: Mutex<State>
     /// It has a lock of its own, because marking a file may wait for the disk.
     private let shown: Mutex<KeysInForce?>
 
-    package init(_ keys: SchedulerKeys) {
+    /// - Parameter mayHaveStandbys: whether a scheduler on another machine can take over.
+    package init(_ keys: SchedulerKeys, mayHaveStandbys: Bool) {
+        self.mayHaveStandbys = mayHaveStandbys
         path = keys.list.path
         state = Mutex(State(inForce: keys.list, last: .success(keys.list.bytes)))
         // Without marks, `isthmus keys` says that it has seen no scheduler.
-        shown = Mutex(try? KeysInForce(of: keys))
+        shown = Mutex(try? KeysInForce(of: keys, mayHaveStandbys: mayHaveStandbys))
     }
 
     /// Call it once per `Limits.allowListInterval`.

@@ -15,6 +15,7 @@ extension Limits {
 private enum Mark {
     static let running = 0
     static let listUnusable = 1
+    static let mayHaveStandbys = 2
 
     /// 61 bits of the FNV-1a hash, above the other marks.
     static func of(_ publicKey: String) -> Int {
@@ -30,9 +31,10 @@ struct KeysInForce {
     private let marks: FileMarks
     private var shown: Set<Int> = []
 
-    init(of keys: SchedulerKeys) throws(PosixError) {
+    init(of keys: SchedulerKeys, mayHaveStandbys: Bool) throws(PosixError) {
         marks = try FileMarks(on: CurrentUser.expandingHome(in: keys.folder) + "/scheduler.key")
         try show(keys.list, isFileUnusable: false)
+        try marks.set(Mark.mayHaveStandbys, mayHaveStandbys)
         try marks.set(Mark.running, true)
     }
 
@@ -49,6 +51,9 @@ package struct KeyChange {
     package enum Answer {
         /// A running scheduler admits the added key, or none admits a removed key any longer.
         case confirmed
+        /// The schedulers of this folder no longer admit the removed keys. But they share their state with
+        /// any number of standbys, which may read other folders.
+        case confirmedExceptStandbys
         /// No scheduler can be seen. One on another machine, or of a release before 0.5.0, shows no marks.
         case noScheduler
         /// A scheduler keeps its old list, because it cannot use the file.
@@ -81,11 +86,12 @@ package struct KeyChange {
             let now = MonotonicClock.now
             var admitted = 0
             for key in publicKeys where try marks.isSetElsewhere(Mark.of(key)) { admitted += 1 }
+            let mayHaveStandbys = try marks.isSetElsewhere(Mark.mayHaveStandbys)
             // This is asked last, because the marks of the keys also vanish when their scheduler ends.
             guard try marks.isSetElsewhere(Mark.running) else { return .noScheduler }
             if admits, admitted > 0 { return .confirmed }
             if now >= marksAreCurrent {
-                if !admits, admitted == 0 { return .confirmed }
+                if !admits, admitted == 0 { return mayHaveStandbys ? .confirmedExceptStandbys : .confirmed }
                 if try marks.isSetElsewhere(Mark.listUnusable) { return .listUnusable }
             }
             guard now < began + Limits.keyConfirmationTime else { return .late }
