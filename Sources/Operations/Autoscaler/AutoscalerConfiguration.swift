@@ -70,7 +70,12 @@ package struct NodeNames: Sendable {
 
     /// Whether this is the name of a node of the cluster, in a pool that it does not have.
     func isOrphan(_ name: String, of cluster: String) -> Bool {
-        guard name.hasPrefix("\(cluster)-"), node(name) == nil else { return false }
+        name.hasPrefix("\(cluster)-") && isOrphan(name)
+    }
+
+    /// Whether this is the name of a node of any cluster, but of none of these pools.
+    func isOrphan(_ name: String) -> Bool {
+        guard node(name) == nil else { return false }
         let prefix = name.split(separator: "-").dropLast(2).joined(separator: "-") + "-"
         return NodeNames(prefixes: [prefix]).node(name) != nil
     }

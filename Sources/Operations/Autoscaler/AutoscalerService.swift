@@ -36,7 +36,9 @@ package actor AutoscalerService: Service {
     private var observer: Observer
     private var backlogs: [SessionID: Int] = [:]
     /// The nodes of removed pools that have been reported.
-    private var orphans: Set<String> = []
+    private let orphans = Mutex<Set<String>>([])
+    /// The nodes that may belong to another cluster, and have been reported.
+    private var unknownNodes: Set<NodeID> = []
     private var decisions: [ScalingReport.Entry] = []
 
     package init(_ configuration: AutoscalerConfiguration, control: SchedulerControl, logger: Logger) {
@@ -91,8 +93,12 @@ package actor AutoscalerService: Service {
         while true {
             let pools = configuration.pools.enumerated().map { (offer: $1.offer, note: report.note($0)) }
             do throws(ControlError) {
-                let sample = try await control.demand(
-                    pools: pools, backlogs: backlogs, poolOf: observer.poolOf)
+                let poolOf = observer.poolOf
+                let sample = try await control.demand(pools: pools, backlogs: backlogs) { worker in
+                    let pool = poolOf(worker)
+                    if pool == nil { self.checkForRemovedPool(worker) }
+                    return pool
+                }
                 if epoch != sample.epoch {
                     (epoch, ledIn) = (sample.epoch, sample.epoch)
                     scaler = Scaler(
@@ -107,6 +113,21 @@ package actor AutoscalerService: Service {
             published.withLock { $0 = latest }
             try await Task.sleep(for: period)
         }
+    }
+
+    /// No provider may be left that lists the nodes of a removed pool, but their workers still connect.
+    private nonisolated func checkForRemovedPool(_ worker: NodeStatus) {
+        guard !configuration.settings.isDryRun, names.isOrphan(worker.name),
+            worker.labels.split(separator: "\n").contains(where: { $0.hasPrefix("pool=") })
+        else { return }
+        warnOfOrphan(worker.name)
+    }
+
+    private nonisolated func warnOfOrphan(_ name: String) {
+        guard orphans.withLock({ $0.insert(name).inserted }) else { return }
+        logger.warning(
+            "a node belongs to no pool, so nothing stops it; stop it yourself if its pool was removed",
+            metadata: ["node": "\(name)"])
     }
 
     /// A lost lease alone ends no node, because the same scheduler may get the next one.
@@ -203,12 +224,7 @@ package actor AutoscalerService: Service {
         let listed = try await configuration.pools[pool].provider.list()
         // Other clusters on this machine may have local nodes with the same prefix.
         for name in listed where configuration.pools[pool].kind != .local {
-            guard names.isOrphan(name, of: configuration.cluster), orphans.insert(name).inserted else {
-                continue
-            }
-            logger.warning(
-                "a node belongs to no pool, so nothing stops it; stop it yourself if its pool was removed",
-                metadata: ["node": "\(name)"])
+            if names.isOrphan(name, of: configuration.cluster) { warnOfOrphan(name) }
         }
         return listed.compactMap(names.node).filter { $0.pool == pool }
     }
@@ -232,12 +248,23 @@ package actor AutoscalerService: Service {
             if call.isStart {
                 try await pool.provider.start(order)
             } else {
+                if pool.kind != .local { warnIfUnknown(call.node) }
                 try await pool.provider.stop(order)
             }
             return nil
         } catch {
             return "\(error)"
         }
+    }
+
+    private func warnIfUnknown(_ node: NodeID) {
+        guard scaler?.isUnknown(node) == true, unknownNodes.insert(node).inserted else { return }
+        logger.warning(
+            """
+            stopping a node that this scheduler has neither started nor heard from; if another cluster \
+            uses the same prefix, change `cluster` in the file of one of them
+            """,
+            metadata: ["node": "\(names[node])", "prefix": "\(configuration.cluster)"])
     }
 
     /// Stops the nodes, except those on other machines that the next leader continues with.

@@ -176,6 +176,23 @@ def test_the_nodes_of_a_removed_pool_are_named(scaled, cluster):
     assert cluster.log("scheduler").count("belongs to no pool") == 1
 
 
+def test_the_worker_of_a_removed_pool_is_named_without_a_provider(scaled, cluster):
+    scaled.start({})
+    cluster.worker(name="own-cpu-3-0000002b")
+    cluster.worker("--label", "pool=old", name="earlier-old-3-0000002a")
+    scaled.await_log("belongs to no pool")
+    (line,) = (line for line in cluster.log("scheduler").splitlines() if "belongs to no pool" in line)
+    assert "earlier-old-3-0000002a" in line
+
+
+def test_stopping_the_node_of_another_cluster_names_the_prefix(scaled, cluster):
+    listed = {"list": ["echo", "{cluster}-cpu-0-0000002a"], "stop": ["true", "{name}"]}
+    scaled.start(scaled.commands() | listed | {"start_timeout": 1})
+    scaled.await_log("uses the same prefix")
+    (line,) = (line for line in cluster.log("scheduler").splitlines() if "uses the same prefix" in line)
+    assert line.count(scaled.name) == 2
+
+
 def test_the_next_leader_of_a_journal_adopts_local_workers_or_ends_them(scaled, cluster):
     pool = ("--autoscale", "1:1", "--worker-lease", "30", "--state")
     for _ in range(2):
