@@ -43,6 +43,8 @@ package actor ClusterMonitor: Service {
     private(set) var caches: [ServiceRow] = []
     private var jobMetrics: [Metric] = []
     private var lostWorkers: [SessionID: (name: String, at: Microseconds)] = [:]
+    /// The kinds of things that have been reported as too many for the metrics.
+    private var exceededKinds: Set<String> = []
     var alerts: AlertEngine
 
     /// - Parameter waitsForUse: whether it costs nothing, and sees nothing, until a view is asked for.
@@ -131,11 +133,24 @@ package actor ClusterMonitor: Service {
                 let memory = try await control.listing(of: "jobs", verb: "list_memory").map(ServiceRow.init)
                 let schedules = try await control.listing(of: "schedules").map(ServiceRow.init)
                 jobMetrics = functions.jobMetrics + memory.brokerMetrics + schedules.scheduleMetrics
+                warnOfOmitted("functions of jobs", count: functions.count, limit: Limits.watchedQueuesMax)
+                warnOfOmitted("queues", count: queues.count, limit: Limits.watchedQueuesMax)
+                warnOfOmitted("schedules", count: schedules.count, limit: Limits.watchedQueuesMax)
             } catch {
                 if error != .busy { (queues, caches, jobMetrics) = ([], [], []) }
             }
             try await clock.sleep(period: .second)
         }
+    }
+
+    private func warnOfOmitted(_ kind: String, count: Int, limit: Int) {
+        guard count > limit, exceededKinds.insert(kind).inserted else { return }
+        logger.warning(
+            """
+            metrics, charts and alerts cover only \(limit) \(kind), so their sums are too low; use the \
+            listings of the isthmus command for the others
+            """,
+            metadata: ["count": "\(count)"])
     }
 
     func takeNews() async throws(ControlError) {
@@ -160,6 +175,7 @@ package actor ClusterMonitor: Service {
     private func judge(_ sample: ClusterSample) async {
         let now = clock.now
         ledger.stream.tidy(connected: Set(sample.workers.map(\.session)), now: now)
+        warnOfOmitted("workers", count: sample.workers.count, limit: Limits.watchedWorkersMax)
         var own = sample.metrics(roster) + ledger.advance(now: MonotonicClock.now)
         own += queues.queueMetrics + caches.cacheMetrics + jobMetrics
         own += missingWorkers(sample, now: now)

@@ -16,7 +16,7 @@ package struct HistoryReport: Codable, Sendable {
         package let metric: String
         package let labels: [String: String]
         package let statistic: MetricHistory.Statistic
-        /// The mean over each step; null where there was no value.
+        /// The mean over each step, or the quantile of all values in it; null where there was no value.
         package let values: [Float?]
     }
 
@@ -91,11 +91,19 @@ package struct MetricHistory {
 
     private mutating func add(_ histogram: Histogram, over seconds: Double, _ key: MetricKey) {
         add(Double(histogram.count) / seconds, key, .rate)
-        if let median = histogram.quantile(0.5) { add(median, key, .p50) }
-        if let tail = histogram.quantile(0.99) { add(tail, key, .p99) }
+        guard histogram.count > 0 else { return }
+        update(key, .p50) { ring, point in ring.add(histogram, share: 0.5, at: point) }
+        update(key, .p99) { ring, point in ring.add(histogram, share: 0.99, at: point) }
     }
 
     private mutating func add(_ value: Double, _ series: MetricKey, _ statistic: Statistic) {
+        update(series, statistic) { ring, point in ring.add(Float(value), at: point) }
+    }
+
+    /// Changes the present point of a curve at each resolution, if there is room for the curve.
+    private mutating func update(
+        _ series: MetricKey, _ statistic: Statistic, _ change: (inout Ring, Int64) -> Void
+    ) {
         let key = CurveKey(labels: series.labels, statistic: statistic)
         if curves[series.name]?[key] == nil {
             let hasRoom =
@@ -105,7 +113,7 @@ package struct MetricHistory {
         }
         let now = now
         func record(in rings: inout [Ring]) {
-            for (tier, step) in Self.steps.enumerated() { rings[tier].add(Float(value), at: now / step) }
+            for (tier, step) in Self.steps.enumerated() { change(&rings[tier], now / step) }
         }
         record(in: &curves[series.name, default: [:]][key, default: Self.steps.map { _ in Ring() }])
     }
@@ -125,21 +133,33 @@ package struct MetricHistory {
     }
 }
 
-/// The means of the latest steps.
+/// The means, or the quantiles, of the latest steps.
 private struct Ring {
     private var means = [Float](repeating: .nan, count: Int(MetricHistory.points))
     private(set) var latest: Int64 = -1
     private var count: Float = 0
+    /// The values of the latest step, because a mean of quantiles is no quantile.
+    private var values: Histogram?
+
+    mutating func add(_ histogram: Histogram, share: Double, at point: Int64) {
+        if point > latest || values?.add(histogram) != true { values = histogram }
+        advance(to: point)
+        means[place(latest)] = Float(values?.quantile(share) ?? .nan)
+    }
 
     mutating func add(_ value: Float, at point: Int64) {
+        advance(to: point)
+        count += 1
+        means[place(latest)] += (value - means[place(latest)]) / count
+    }
+
+    private mutating func advance(to point: Int64) {
         if point > latest {
             for skipped in max(latest + 1, point - MetricHistory.points)..<point {
                 means[place(skipped)] = .nan
             }
             (latest, count, means[place(point)]) = (point, 0, 0)
         }
-        count += 1
-        means[place(latest)] += (value - means[place(latest)]) / count
     }
 
     subscript(point: Int64) -> Float? {

@@ -27,6 +27,15 @@ def listed(cluster, which, **arguments):
     return [task["id"] for task in view(cluster, "tasks", which=which, **arguments)["tasks"]]
 
 
+def test_queues_that_get_no_metrics_are_reported(cluster):
+    cluster.scheduler()
+    client = cluster.client()
+    for sent in [client.queue(f"queue-{number}").put(0) for number in range(501)]:
+        sent.result(60)
+    eventually(lambda: metric(cluster, "isthmus_queue_consumers", queue="queue-0") == 0, "it has metrics")
+    eventually(lambda: "cover only 500 queues" in cluster.log("scheduler"), "the scheduler warns")
+
+
 def test_a_failure_and_a_slow_task_outlast_the_history_of_the_scheduler(cluster, client):
     failed, slow = client.submit(int, "seven"), client.submit(tasks.sleep_then, 0.2, 1)
     concurrent.futures.wait([failed, slow], 60)

@@ -16,6 +16,20 @@ import Testing
         }
     }
 
+    @Test(arguments: [Microseconds.hour, 24 * .hour])
+    func aLongStepHasTheQuantilesOfAllItsValues(span: Microseconds) {
+        var history = MetricHistory(now: 0)
+        var histogram = Histogram(bounds: Histogram.amountBounds)
+        // One second in ten has most of the values. After four minutes, a new step has only small ones.
+        for second in Int64(1)..<250 {
+            let isBusy = second % 10 == 5 && second < 240
+            for _ in 0..<(isBusy ? 20 : 1) { histogram.record(isBusy ? 64 : 1) }
+            history.add([Metric("size", [:], .histogram(histogram))], at: second * .second)
+        }
+        let curves = history.report(of: ["size"], over: span).curves.filter { $0.statistic != .rate }
+        #expect(curves.map { Array($0.values.suffix(2)) } == [[64, 1], [64, 1]])
+    }
+
     @Test func aPauseLeavesAGapInsteadOfOldValues() {
         var history = MetricHistory(now: 0)
         for second in Array(Int64(1)...400) + [403] {
