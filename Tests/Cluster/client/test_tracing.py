@@ -145,6 +145,14 @@ def test_a_failed_element_marks_the_span_of_its_chunk(client, spans, is_async):
     assert sorted(span.failed for span in spans(2)) == [False, True]
 
 
+def test_a_failed_element_of_a_swift_function_marks_the_span_of_its_chunk(client, spans):
+    results = client.map(swift("odd"), [1, 3, 5, 6], chunksize=2)
+    assert [next(results) for _ in range(3)] == [1, 3, 5]
+    with pytest.raises(Exception, match="6 is even"):
+        next(results)
+    assert sorted(span.failed for span in spans(2)) == [False, True]
+
+
 def test_the_maps_of_a_pool_keep_the_context_of_their_call(client, receiver):
     async def read(results):
         return [one async for one in results]

@@ -4,6 +4,7 @@ import math
 import multiprocessing
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -56,6 +57,20 @@ def test_the_totals_of_both_languages_and_of_threads_add_up_when_a_worker_leaves
         reaches(cluster, value, name)
     assert (total(cluster, "rows.sum"), total(cluster, "rows.max")) == (90, 9)
     assert total(cluster, "parse_seconds.sum") > 2.5
+
+
+def test_a_worker_without_its_scheduler_says_that_it_drops_metrics(cluster, client, tmp_path):
+    def work(gate):
+        while not gate.exists():
+            metrics.counter("turns_total").add()
+            time.sleep(0.01)
+
+    client.submit(work, tmp_path / "gate")
+    eventually(lambda: total(cluster, "turns_total"), "the task reports")
+    cluster.kill("scheduler")
+    eventually(lambda: "metrics of tasks are dropped" in cluster.log("worker"), "the worker warns")
+    (tmp_path / "gate").touch()
+    cluster.kill("worker")
 
 
 def test_a_running_task_and_an_open_client_report_by_themselves(cluster, client):

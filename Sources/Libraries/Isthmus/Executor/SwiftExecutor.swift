@@ -65,7 +65,18 @@ final class SwiftExecutor: Sendable {
         /// - Parameter entered: see `HostedActor.call`.
         func run(entered: @Sendable () -> Void = {}) async throws -> NeutralValue {
             guard let arrival else { return try await call(entered) }
-            return try await TaskHooks.run(arrival) { try await call(entered) }
+            var failedChunk: NeutralValue?
+            do {
+                return try await TaskHooks.run(arrival) {
+                    let value = try await call(entered)
+                    guard isChunked, let failure = ChunkedCall.FailedElement(in: value) else { return value }
+                    failedChunk = value
+                    throw failure
+                }
+            } catch {
+                guard let failedChunk else { throw error }
+                return failedChunk
+            }
         }
 
         private func call(_ entered: @Sendable () -> Void) async throws -> NeutralValue {

@@ -46,9 +46,14 @@ struct Envelope: Codable, Sendable {
             """)
     }
 
-    private static func currentHeaders() -> [String: String] {
+    /// The context in which a map was made, while its reader submits further elements.
+    @TaskLocal static var headersOfMap: [String: String]?
+
+    static func currentHeaders() -> [String: String] {
+        let hooks = TaskHooks.all
+        if !hooks.isEmpty, let headersOfMap { return headersOfMap }
         var headers: [String: String] = [:]
-        for hook in TaskHooks.all { hook.inject(into: &headers) }
+        for hook in hooks { hook.inject(into: &headers) }
         return headers
     }
 

@@ -6,6 +6,17 @@ import Wire
 /// element that failed, and a description of that failure (docs/internals/wire-protocol.md, "Chunks").
 /// Elements after the failed one are not run.
 struct ChunkedCall {
+    /// Tells hooks that an element has failed, although the task of its chunk has a value.
+    struct FailedElement: Error, CustomStringConvertible {
+        let description: String
+
+        /// Nil if no element of the chunk with this value has failed.
+        init?(in value: NeutralValue) {
+            guard case .array(let parts) = value, let type = parts.last?["class"]?.string else { return nil }
+            description = "\(type): \(parts.last?["message"]?.string ?? "")"
+        }
+    }
+
     private let function: TaskRegistry.Function
 
     init(_ function: TaskRegistry.Function) { self.function = function }

@@ -34,6 +34,8 @@ final class MapRun {
     private var error: (any Error)?
     private var isAtEnd = false
     private let room = MapRoom()
+    /// The context of the code that has made the map. If it is empty, the elements get that of the reader.
+    private let headers = Envelope.currentHeaders()
     private var watcher: Task<Void, Never>?
 
     init(
@@ -146,6 +148,14 @@ final class MapRun {
     }
 
     private func send(
+        _ rows: MapColumns, _ dependencies: NeutralDependencies, isolation actor: isolated (any Actor)?
+    ) async throws -> Chunk {
+        if headers.isEmpty { return try await submit(rows, dependencies, isolation: actor) }
+        return try await Envelope.$headersOfMap.withValue(
+            headers, operation: { try await submit(rows, dependencies, isolation: actor) }, isolation: actor)
+    }
+
+    private func submit(
         _ rows: MapColumns, _ dependencies: NeutralDependencies, isolation actor: isolated (any Actor)?
     ) async throws -> Chunk {
         if let pool {

@@ -63,7 +63,11 @@ extension WorkerLoop {
             guard let field = fields["metrics"] ?? fields["direct"] else { return }
             if field.name == "direct" { process.takesDirectCalls = true }
             // They must not pile up without a scheduler. An older one reads the load from every report.
-            if link.isWelcome { link.report([field] + load(core.snapshot())) }
+            if link.isWelcome { return link.report([field] + load(core.snapshot())) }
+            guard field.name == "metrics", !exchange(&process.hasLostMetrics, with: true) else { return }
+            logger.warning(
+                "the metrics of tasks are dropped while this worker has no scheduler",
+                metadata: ["pid": "\(process.processID)"])
         case .failed:
             let text = try process.input.withBody(record) { (body) throws(WireError) in
                 var reader = ByteReader(body)

@@ -29,6 +29,8 @@ final class ExecutorProcess {
     var fields: [Field] = []
     /// If so, the end of its journal is reserved for a call that it has not announced.
     var takesDirectCalls = false
+    /// Whether the worker has warned that it drops the metrics of this process.
+    var hasLostMetrics = false
     /// Why the executor cannot run tasks, as reported by itself.
     var failure: String?
     /// Whether it was told to end because the next attempt needs another process.

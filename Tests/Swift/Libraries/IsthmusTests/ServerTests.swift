@@ -164,6 +164,33 @@ import Testing
         await client.close()
     }
 
+    @Test func `The elements of a map get the context in which it was made`() async throws {
+        let source = """
+            import builtins, contextlib
+            class Tenants:
+                def inject(self, headers): pass
+                @contextlib.contextmanager
+                def around(self, arrival):
+                    builtins.tenant = arrival.headers["tenant"]
+                    yield
+            def add(): __import__("isthmus.hooks").hooks.add(Tenants())
+            def tenant(_): return builtins.tenant
+            """
+        let client = try await Client.makeEmbedded(
+            slots: 1, python: Build.python, binary: Build.binary,
+            initializer: TaskInitializer(.python(source: source, name: "add")))
+        TaskHooks.add(Tenants())
+        defer { TaskHooks.remove(Tenants.self) }
+        let tenants = Tenants.$name.withValue("north") {
+            client.map(.python(source: source, name: "tenant"), over: 0..<3, as: String.self, bufferSize: 1)
+        }
+        let seen = try await Tenants.$name.withValue("south") {
+            try await tenants.reduce(into: []) { $0.append($1) }
+        }
+        #expect(seen == ["north", "north", "north"])
+        await client.close()
+    }
+
     @Test func `A Swift function calls the Python that its client has shipped`() async throws {
         let folder = Marker()
         try FileManager.default.createDirectory(atPath: folder.path, withIntermediateDirectories: true)
