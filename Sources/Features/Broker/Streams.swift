@@ -34,6 +34,8 @@ final class Streams: HostedService {
         var unsent: Deque<Write> = []
         var untaken: Deque<Write> = []
         var syncs: [Call] = []
+        /// The item that was sent last, which a later attempt compares with its own. `count` includes it.
+        var last: (item: EncodedValue, count: UInt64, attempt: UInt32)?
 
         var calls: [Call] { (untaken + unsent).map(\.call) + syncs }
     }
@@ -150,6 +152,7 @@ final class Streams: HostedService {
             let values = write.call.values.dropFirst(Int(clamping: reader.sent - write.first))
             guard values.count <= reader.credit else { break }
             if !values.isEmpty { host.send(values.count, .null, values: Array(values), to: reader) }
+            if let item = values.last { stream.last = (item, write.end, stream.attempt) }
             stream.untaken.append(stream.unsent.removeFirst())
         }
         let limit = reader.sent + UInt64(reader.credit)
@@ -158,7 +161,13 @@ final class Streams: HostedService {
             if write.call.isOpen { host.answer(write.call, .null) }
         }
         guard stream.unsent.isEmpty, reader.received == reader.sent else { return }
-        for sync in stream.syncs where sync.isOpen { host.answer(sync, .int(Int64(clamping: reader.sent))) }
+        for sync in stream.syncs where sync.isOpen {
+            var earlier: [EncodedValue] = []
+            if let last = stream.last, last.count == reader.sent, last.attempt < stream.attempt {
+                earlier = [last.item]
+            }
+            host.answer(sync, .int(Int64(clamping: reader.sent)), values: earlier)
+        }
         stream.syncs = []
     }
 

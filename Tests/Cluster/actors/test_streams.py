@@ -170,6 +170,25 @@ def test_a_retry_repeats_no_item(client):
 
 
 @pytest.mark.parametrize(
+    ("function", "first", "second", "words"),
+    [
+        (tasks.twice, [0, 1], [5, 6, 7], "after 2 items, but the last of them differs"),
+        (tasks.async_twice, [np.zeros(2)], [np.ones(2)], "after 1 items, but the last of them differs"),
+        (tasks.twice, [0, 1], [0], "it has ended after 1 items"),
+        (tasks.async_twice, [0, 1], [], "it has ended after 0 items"),
+        (tasks.twice, [{"a": 1, "b": 2}], [{"b": 2, "a": 1}], None),
+        (tasks.twice, [{"a": np.nan, "b": 2}], [{"b": 2, "a": np.nan}], None),
+        (swift("numbersAgain"), 5, 3, "after 2 items, but the last of them differs"),
+        (swift("numbersAgain"), 0, 1, "it has ended after 1 items"),
+        (swift("numbersAgain"), 0, 3, None),
+    ],
+)
+def test_a_resumed_stream_warns_if_it_does_not_repeat_itself(client, caplog, function, first, second, words):
+    list(client.options(retries=1, backoff=0, idempotent=True).stream(function, first, second))
+    assert words in caplog.text if words else "was resumed" not in caplog.text
+
+
+@pytest.mark.parametrize(
     ("function", "argument", "error", "words"),
     [
         (sorted, "ab", TypeError, "sorted returned list, but a stream needs a generator"),

@@ -223,11 +223,14 @@ with isthmus.Client(sys.argv[1]) as client:
         client.queue("kept").put((order, Changed(1)))
         client.queue("served later").put(order)
         client.cache("kept").put("order", order)
+        client.cache("kept").put("changed", Changed(1))
     else:
         found, changed = client.queue("kept").get(60).value
         assert is_own(found) and is_own(client.cache("kept").get("order"))
         assert not isinstance(changed, Changed) and repr(changed) == "Changed(old=1)"
         assert client.submit(is_own, order).result()
+        reading = client.submit(lambda: type(isthmus.current().cache("kept").get("changed")) is Changed)
+        assert not reading.result() and "has the class Changed" in reading.outcome.detail
         assert client.submit(lambda: is_own(isthmus.current().cache("kept").get("order"))).result()
         client.queue("served later").serve(lambda value: verdicts.put(is_own(value)))
         assert verdicts.get(60).value is True
@@ -239,4 +242,8 @@ with isthmus.Client(sys.argv[1]) as client:
 
 def test_classes_of_a_script_are_the_same_in_its_next_run(shared):
     for run in ("first", "second"):
-        subprocess.run([sys.executable, "-c", SCRIPT, shared.address, run], check=True, timeout=180)
+        command = [sys.executable, "-c", SCRIPT, shared.address, run]
+        done = subprocess.run(command, stderr=subprocess.PIPE, text=True, check=False, timeout=180)
+        assert done.returncode == 0, done.stderr
+        assert done.stderr.count("has the class") == done.stderr.count("has the class Changed")
+        assert ("has the class" in done.stderr) == (run == "second")

@@ -267,7 +267,10 @@ def test_the_results_of_a_lost_client_are_kept_within_the_limit(cluster: Cluster
     eventually(lambda: [batch.finished for batch in client.batches()] == [2], "the oldest ones are dropped")
     eventually(lambda: stores(client)["first"].objects == 2, "their objects are freed")
     name = client.batches()[0].name
-    assert [number_of(future.result(DEADLINE_SECONDS)) for future in client.attach(name)] == [4, 5]
+    with pytest.warns(RuntimeWarning, match="no longer keeps 4 of its tasks"):
+        futures = client.attach(name)
+    assert [number_of(future.result(DEADLINE_SECONDS)) for future in futures] == [4, 5]
+    del futures
     lose(cluster, "first")
     start_workers(cluster, "second")
     assert [number_of(future.result(DEADLINE_SECONDS)) for future in client.attach(name)] == [4, 5]

@@ -164,6 +164,22 @@ def test_a_copy_is_replaced_and_a_loss_is_named(cluster: Cluster, client: isthmu
 
 
 @pytest.mark.timing
+def test_a_recomputed_value_of_another_size_is_logged(cluster, client, tmp_path):
+    source = tmp_path / "source"
+    source.write_bytes(bytes(2 << 20))
+    same, changed = client.submit(bytes, 2 << 20), client.submit(Path.read_bytes, source)
+    concurrent.futures.wait([same, changed])
+    source.write_bytes(bytes(3 << 20))
+    cluster.kill("first")
+    eventually(lambda: "worker lost" in cluster.log("scheduler"), "the worker is lost")
+    start_workers(cluster, "second")
+    assert client.submit(len, same).result(60) == 2 << 20
+    assert "has another size" not in cluster.log("scheduler")
+    assert client.submit(len, changed).result(60) == 3 << 20
+    eventually(lambda: "has another size" in cluster.log("scheduler"), "the scheduler warns")
+
+
+@pytest.mark.timing
 def test_a_failed_recomputation_is_reported_and_can_be_repeated(
     cluster: Cluster, client: isthmus.Client, tmp_path: Path
 ) -> None:

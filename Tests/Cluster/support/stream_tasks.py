@@ -90,6 +90,18 @@ def fails_once(count):
         yield number
 
 
+def twice(first, second):
+    if isthmus.get_task().attempt == 1:
+        yield from first
+        raise KeyError("once")
+    yield from second
+
+
+async def async_twice(first, second):
+    for item in twice(first, second):
+        yield item
+
+
 def doubled(count):
     for number in isthmus.get_client().stream(numbers, count):
         yield 2 * number

@@ -32,6 +32,15 @@ func registerStreams(_ registry: inout TaskRegistry) {
             return index
         }
     }
+    // The first attempt fails after two items. The second one yields `count` numbers from `start`.
+    registry.registerStream("numbersAgain") { (start: Int, count: Int) in
+        let isFirst = TaskContext.current?.attempt == 1
+        return Generated { index -> Int? in
+            guard isFirst else { return index < count ? start + index : nil }
+            guard index < 2 else { throw Oops(description: "once") }
+            return index
+        }
+    }
     // The file says that it was stopped.
     registry.registerStream("numbersThenSleep") { (count: Int, marker: String) in
         Generated { index -> Int? in

@@ -73,7 +73,12 @@ package struct BatchSession: Decodable, Sendable {
 private struct BatchReport: Decodable {
     let sessions: [BatchSession]
     let error: String?
+    /// The number of tasks that the answer to `describe` lacks, because their results were dropped.
+    let missing: Int?
 }
+
+/// A program may attach again and again while it waits, and one warning is enough.
+private let lastIncompleteBatch = ClientMutex<String?>(nil)
 
 extension Client {
     /// Makes a client of the same cluster whose tasks outlive it.
@@ -110,15 +115,17 @@ extension Client {
     /// They are ordinary tasks of this client: they end as the originals do, and can be arguments. `cancel`
     /// reaches the original, but the cancellation of a Swift task that awaits one does not. A result counts
     /// as fetched once its value has been sent. A value that Python has pickled is converted when it is
-    /// awaited, which needs a Python worker.
+    /// awaited, which needs a Python worker. A warning is logged if the batch has dropped results, because
+    /// the positions in the array then differ from those of the submissions.
     ///
     /// - Throws: `IsthmusError.invalidOptions` if there is no such batch; what `submit` throws.
     public func attach<Value: Decodable & Sendable>(
         _ name: String, as type: Value.Type = Value.self
     ) async throws -> [RemoteTask<Value>] {
-        let sessions = try await describe(name)
+        let report = try await describe(name)
         var tasks: [RemoteTask<Value>] = []
-        for original in sessions.flatMap(\.kept) { tasks.append(try await attach(to: original)) }
+        for original in report.sessions.flatMap(\.kept) { tasks.append(try await attach(to: original)) }
+        if let missing = report.missing { Self.warn(ofMissing: missing, in: name) }
         return tasks
     }
 
@@ -148,27 +155,43 @@ extension Client {
     }
 
     package func sessions(_ verb: BatchRequest.Verb, _ name: String) async throws -> [BatchSession] {
+        try await batchReport(verb, name).sessions
+    }
+
+    private func batchReport(_ verb: BatchRequest.Verb, _ name: String) async throws -> BatchReport {
         let report = try await lease.session.ask(for: BatchReport.self) {
             .batches(BatchRequest(number: $0, verb, name: name))
         }
         if let error = report.error { throw IsthmusError.invalidOptions(error) }
-        return report.sessions
+        return report
     }
 
     package func attach<Value>(to original: TaskID) async throws -> RemoteTask<Value> {
         RemoteTask(handle: try await lease.session.attach(to: original, lease: lease))
     }
 
-    private func describe(_ name: String) async throws -> [BatchSession] {
-        let sessions = try await sessions(.describe, Self.checked(name))
-        guard !sessions.isEmpty else {
+    private func describe(_ name: String) async throws -> BatchReport {
+        let report = try await batchReport(.describe, Self.checked(name))
+        guard !report.sessions.isEmpty else {
             throw IsthmusError.invalidOptions(
                 "the scheduler keeps no batch \"\(name)\". It may have been forgotten, or dropped after "
                     + "--results-retention or --results-expiry, or because its program has left more "
                     + "sessions than --results-sessions allows; `batches()` and `isthmus results` list those "
                     + "that it keeps")
         }
-        return sessions
+        return report
+    }
+
+    private static func warn(ofMissing count: Int, in name: String) {
+        let isNew = lastIncompleteBatch.withLock { last in
+            defer { last = name }
+            return last != name
+        }
+        guard isNew else { return }
+        LibraryWarning.log(
+            "the batch \"\(name)\" no longer keeps \(count) of its tasks, so `attach` returns fewer tasks "
+                + "than were submitted. Do not match them with inputs by position. To keep results longer, "
+                + "raise --results-retention, --results-expiry, --results-max or --results-sessions")
     }
 
     private static func checked(_ name: String) throws(IsthmusError) -> String {

@@ -12,8 +12,9 @@ extension SwiftExecutor {
         case shared(Segment, detail: String = "")
 
         /// The same with this detail, if it is a value.
-        func noting(_ detail: String?) -> Ending {
-            guard let detail else { return self }
+        /// - Parameter guest: the attempt, if it runs side by side with others.
+        func noting(_ detail: String?, guest: AttemptID? = nil) -> Ending {
+            guard let detail = StreamProducer.takeWarning(of: guest) ?? detail else { return self }
             switch self {
             case .shared(let segment, _): return .shared(segment, detail: detail)
             case .outcome(var outcome):

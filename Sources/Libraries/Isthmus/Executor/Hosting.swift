@@ -115,7 +115,7 @@ private final class ConcurrentGuests: Sendable {
                     self.finish(
                         ticket,
                         SwiftExecutor.ending(result, stopped: stop, isChunked: call.isChunked).noting(
-                            call.detail))
+                            call.detail, guest: context.attemptID))
                 })
         }
         return next

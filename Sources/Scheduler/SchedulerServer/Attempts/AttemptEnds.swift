@@ -163,6 +163,7 @@ final class AttemptEnds: Part {
             objects[task].lineage = nil
             return objects.remove(reference.object.id)
         }
+        if let original { ledger.lineages.compare(recomputed: reference, of: original) }
         objects[original ?? task].protection = protection
         objects.setValue(reference, of: original ?? task)
     }
@@ -353,6 +354,7 @@ final class AttemptEnds: Part {
         let number = UInt32(truncatingIfNeeded: leadership.previousEpoch.rawValue)
         let reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, number: number), now: now)
         objects.add(reference, of: original, by: .scheduler, objects[original].protection)
+        ledger.lineages.compare(recomputed: reference, of: original)
         objects.setValue(reference, of: original)
     }
 

@@ -42,6 +42,9 @@ final class BatchRequests: Part {
         var counts = Dictionary(ofJobs.map { ($0.batch, $0.sequences.count) }, uniquingKeysWith: +)
         var sessions: [NeutralValue] = []
         var dropped = droppedSessions(for: request, isKept: !members.isEmpty || !ofJobs.isEmpty)[...]
+        // The tasks of these sessions keep their places in the list, so they are not missing from it.
+        let listed = dropped.flatMap(\.runs).reduce(0) { $0 + Int($1.count) }
+        let missing = max(0, peers.directory.droppedCounts[request.name, default: 0] - listed)
         for member in members {
             while let first = dropped.first, first.about.connectedAt <= member.about.connectedAt {
                 sessions.append(describe(dropped.removeFirst()))
@@ -57,6 +60,7 @@ final class BatchRequests: Part {
         }
         var answer: [(String, NeutralValue)] = [("sessions", .array(sessions))]
         if request.verb == .describe { answer.append(("batches", .int(Int64(peers.directory.nameCount)))) }
+        if request.verb == .describe, missing > 0 { answer.append(("missing", .int(Int64(missing)))) }
         if request.verb == .describe, members.contains(where: \.membership.hasInnerValues) {
             results.batches.promiseInnerValues()
         }

@@ -366,6 +366,11 @@ final class BatchResults: Part {
         for _ in 0..<Limits.dropsPerTurnMax {
             guard let task = nextToDrop(needsRoom: surplus > 0) else { break }
             let before = bytes
+            if let client = peers.client(tasks[task].client), !tasks[task].result.contains(.attached),
+                !isInner(task, of: client)
+            {
+                peers.directory.noteDropped(1, of: client)
+            }
             // A task that depends on it may keep it for longer, and it must not be counted again.
             tasks[task].result.remove(.ended)
             uncount(task)

@@ -36,6 +36,7 @@ final class Departures: Part {
         observer?.closes(client.about.session, departure)
         warnOfDroppedTasks(of: client)
         peers.close(client)
+        peers.directory.noteEnd(of: client)
         if hosting.isInUse { hosting.services.left(client.about.session) }
         if client.transport == nil { stopAwaiting(client) }
         absorb(.sessionClosed(client.handle))

@@ -190,17 +190,18 @@ final class LeftSessions: Part {
 
     private func closeSurplusSessions() {
         while peers.directory.leftCount > configuration.leftSessionsMax, let client = nextToGiveWay() {
-            if client.membership.unreadResults > 0 { noteLoss(of: client) }
+            let kept = core.tasks(of: client.handle).filter {
+                !core.isReleased($0) && !tasks[$0].result.contains(.attached)
+            }
+            peers.directory.noteDropped(kept.count, of: client)
+            if client.membership.unreadResults > 0 { noteLoss(of: kept, client) }
             resting.changes += 1
             departures.close(client, .closed)
         }
     }
 
-    private func noteLoss(of client: ClientPeer) {
+    private func noteLoss(of kept: [TaskHandle], _ client: ClientPeer) {
         let name = client.batch?.name ?? ""
-        let kept = core.tasks(of: client.handle).filter {
-            !core.isReleased($0) && !tasks[$0].result.contains(.attached)
-        }
         let runs = kept.map { tasks[$0].id.sequence }.runs
         let user = client.hello.fields["user"]?.string ?? ""
         results.batches.dropped.add(.init(batch: name, user: user, about: client.about, runs: runs))
@@ -317,7 +318,10 @@ final class LeftSessions: Part {
         (client.membership.isResting, client.membership.isListedAsRead) = (false, false)
         results.batches.giveBack(to: client)
         sweepRestingSessions()
-        if client.batch?.kind == .abandoned { client.batch = nil }
+        if client.batch?.kind == .abandoned {
+            peers.directory.noteEnd(of: client)
+            client.batch = nil
+        }
         peers.directory.insert(client)
     }
 

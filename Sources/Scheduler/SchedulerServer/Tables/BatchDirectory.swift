@@ -8,10 +8,23 @@ struct BatchDirectory {
     private(set) var leftCount = 0
     /// The open sessions that have `JobTasks`. There is about one for each executor.
     var withJobTasks: Set<SessionHandle> = []
+    /// The number of tasks whose results each batch has dropped, without inner values of graphs.
+    private(set) var droppedCounts: [String: Int] = [:]
 
     var nameCount: Int { sessions.count }
 
     func sessions(named name: String) -> Set<SessionHandle> { sessions[name] ?? [] }
+
+    mutating func noteDropped(_ count: Int, of client: ClientPeer) {
+        guard count > 0, let batch = client.batch, !batch.discardsResults, sessions[batch.name] != nil
+        else { return }
+        droppedCounts[batch.name, default: 0] += count
+    }
+
+    /// The client has been removed for good. If it was the last of its batch, the name begins anew.
+    mutating func noteEnd(of client: ClientPeer) {
+        if let name = client.batch?.name, sessions[name] == nil { droppedCounts[name] = nil }
+    }
 
     /// Call `remove` before the client's `batch` or `hasLeft` changes, and this afterwards.
     mutating func insert(_ client: ClientPeer) {

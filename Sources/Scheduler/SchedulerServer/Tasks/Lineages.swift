@@ -6,6 +6,11 @@ import SchedulerCore
 import TaskModel
 import Wire
 
+extension Limits {
+    /// A lost worker may take thousands of values of one function with it.
+    fileprivate static let changedValueWarningInterval = Interval.seconds(60)
+}
+
 final class Lineages: Part {
     let tables: Tables
     private let objects: ObjectTables
@@ -14,6 +19,8 @@ final class Lineages: Part {
     private let causes: Causes
 
     private var lastFunctionNumber = Limits.reservedFunctionsStart
+    /// When the log may say again that a recomputed value has changed.
+    private var warnsOfChangeAt = Instant.origin
 
     init(_ basics: Basics, catalog: Catalog, causes: Causes) {
         tables = basics.tables
@@ -94,6 +101,22 @@ final class Lineages: Part {
             || !core.canRecompute(
                 task, submissionBytes: lineageBytes(of: task),
                 savedBytes: configuration.objects.objectBytesMin)
+    }
+
+    /// Call it before a recomputed value replaces the lost one, of which only the size is left to compare.
+    func compare(recomputed reference: StoredReference, of task: TaskHandle) {
+        let before = objects[task].valueBytes
+        guard before > 0, before != reference.object.bytes, now >= warnsOfChangeAt else { return }
+        warnsOfChangeAt = now + Limits.changedValueWarningInterval
+        logger.warning(
+            """
+            a lost value was computed again and has another size, so its readers may have seen different \
+            values; if the function is not deterministic, declare that its tasks are not idempotent
+            """,
+            metadata: [
+                "task": "\(tasks[task].id)", "function": "\(objects[task].lineage?.functionName ?? "")",
+                "bytes_before": "\(before)", "bytes": "\(reference.object.bytes)",
+            ])
     }
 
     /// Tells the operator once for each session that a large result is recorded for lack of a lineage.

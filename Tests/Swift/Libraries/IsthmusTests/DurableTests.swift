@@ -1,5 +1,6 @@
 import Foundation
 import Isthmus
+import Synchronization
 import TestSupport
 import TestTraits
 import Testing
@@ -18,10 +19,11 @@ final class DurableCluster {
 
     var address: String { "ipc://\(folder)/scheduler.ipc" }
 
-    func start(state: String = "state") throws {
+    func start(state: String = "state", options: [String] = []) throws {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: try Build.binary ?? Build.product("isthmus"))
         process.arguments = ["up", "--directory", folder, "--slots", "2", "--state", "\(folder)/\(state)"]
+        process.arguments! += options
         if let python = Build.python { process.arguments! += ["--python", python] }
         let output = Pipe()
         process.standardOutput = output
@@ -149,6 +151,34 @@ final class DurableCluster {
             try await client.attach("night", as: Int.self)
         }
         #expect("\(try #require(unknown))".contains("no batch \"night\""))
+        await client.close()
+    }
+
+    @Test func `Attaching to a batch that has dropped a result warns`() async throws {
+        let cluster = try DurableCluster()
+        cluster.kill()
+        try cluster.start(options: ["--results-retention", "0.1"])
+        let client = try await Client(connecting: cluster.address)
+        try await client.detached(name: "gaps").run { batch in
+            for number in 0..<2 { _ = try await batch.submit(Self.negate, number, as: Int.self) }
+        }
+        // This task keeps the batch.
+        let never = Marker()
+        try await client.detached(name: "gaps").run { batch in
+            _ = try await batch.submit(Self.gated, never.path, 1, as: Int.self)
+        }
+        let warnings = Mutex<[String]>([])
+        let observer: @Sendable (String) -> Void = { warning in warnings.withLock { $0.append(warning) } }
+        try await LibraryWarning.$observer.withValue(observer) {
+            for task in try await client.attach("gaps", as: Int.self).prefix(2) { _ = try await task.value }
+            #expect(warnings.withLock { $0.isEmpty })
+            try await eventually("the results are dropped") {
+                try await client.batches().first?.finished == 0
+            }
+            for _ in 0..<2 { #expect(try await client.attach("gaps", as: Int.self).count == 1) }
+        }
+        #expect(warnings.withLock { $0.map { $0.contains("no longer keeps 2 of") } } == [true])
+        try await client.forget("gaps")
         await client.close()
     }
 

@@ -162,7 +162,10 @@ def _known(identity: str, marked: dict[str, Any]) -> Any:
     if own is not None and (not issubclass(own, Enum) or _has_members(own, marked)):
         return own
     with _tracking:
-        return CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_ID.get(identity)
+        tracked = CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_ID.get(identity)
+    if tracked is None and type(marked) is OrderedDict:
+        script_classes.warn_if_changed(identity)
+    return tracked
 
 
 def _has_members(kind: type[Enum], members: dict[str, Any]) -> bool:

@@ -14,8 +14,9 @@ from enum import Enum
 from typing import Any, Final
 
 from isthmus_bridge.pickles.namespaces import loading
+from isthmus_bridge.runtime import guests
 
-__all__ = ["counterpart", "forget_session", "is_of_script", "new_identity", "note"]
+__all__ = ["counterpart", "forget_session", "is_of_script", "new_identity", "note", "warn_if_changed"]
 
 _RUN: Final = os.urandom(8).hex()
 _LISTS_OF_FIELDS: Final = ("__dataclass_fields__", "__pydantic_fields__", "_fields", "__slots__")
@@ -72,16 +73,44 @@ def counterpart(identity: str) -> Any:
     if identity.count(":") != 3:
         return None
     _, run, shape, name = identity.split(":")
+    alike = [(one, kind) for one, kind in _namesakes(identity) if one.endswith(f":{shape}:{name}")]
+    return alike[-1][1] if alike and all(f":{run}:" not in one for one, _ in alike) else None
+
+
+def warn_if_changed(identity: str) -> None:
+    """A received class is about to be made. Warn if the reader has another version from its own run."""
+    if identity.count(":") != 3:
+        return
+    _, run, _, name = identity.split(":")
+    namesakes = _namesakes(identity)
+    if not namesakes or any(f":{run}:" in one for one, _ in namesakes):
+        return
+    text = (
+        f"a value has the class {name} of another script or run, whose bases, fields or members differ "
+        f"from those of this script's {name}. It keeps the sender's class, so it equals no instance of "
+        "this one, and isinstance is false. Convert it, or give the new class another name"
+    )
+    if "_isthmus" in sys.modules:
+        guests.warn_client(text)
+    else:
+        # Unlike `warnings.warn`, this cannot raise, which would make the message unreadable.
+        guests.warn_once(text)
+
+
+def _namesakes(identity: str) -> list[tuple[str, type]]:
+    """The reader's classes that have the name of a received one, with their identities, the latest last."""
+    _, run, _, name = identity.split(":")
     executor = sys.modules.get("_isthmus")
     if executor is None:
         if run == _RUN:
-            return None
+            return []
         found: Any = sys.modules.get("__main__")
         for part in name.split("."):
             found = getattr(found, part, None)
-        return found if isinstance(found, type) and is_of_script(found) and _shape(found) == shape else None
+        if not isinstance(found, type) or not is_of_script(found):
+            return []
+        return [(f":{_RUN}:{_shape(found)}:{name}", found)]
     sent = _sent.get(loading.session or (executor.running() or (0,))[0])
     if sent is None or identity in sent:
-        return None
-    alike = [(one, kind) for one, kind in list(sent.items()) if one.endswith(f":{shape}:{name}")]
-    return alike[-1][1] if alike and all(f":{run}:" not in one for one, _ in alike) else None
+        return []
+    return [(one, kind) for one, kind in list(sent.items()) if one.endswith(f":{name}")]

@@ -41,7 +41,11 @@ def warn_client(text: str) -> None:
     import logging
 
     logging.getLogger("isthmus").warning("%s", text)
-    _unsent.append(text)
+    guest = running()
+    if guest is None:
+        _unsent.append(text)
+    else:
+        guest.warning = WARNING + text
 
 
 def take_warnings() -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+import warnings
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timezone
@@ -87,9 +88,17 @@ def _summed(sessions: list[dict[str, Any]]) -> Batch:
 def attach(submitter: Submitter, name: str) -> list[Future[Any]]:
     """See `Client.attach`."""
     ledger, futures = submitter.engine.ledger, []
-    sessions = _describe(submitter, name)
+    answer = _describe(submitter, name)
+    if answer.get("missing"):
+        warnings.warn(
+            f"the batch {name!r} no longer keeps {answer['missing']} of its tasks, so attach returns fewer "
+            "futures than were submitted. Do not match them with inputs by position. To keep results longer, "
+            "raise --results-retention, --results-expiry, --results-max or --results-sessions",
+            RuntimeWarning,
+            stacklevel=3,
+        )
     ledger.leaves_tasks = True
-    for session in sessions:
+    for session in answer["sessions"]:
         for first, count in session["tasks"]:
             for sequence in range(first, first + count):
                 payload = wire.Payload(wire.RAW, client_records.task_id(session["session"], sequence), ())
@@ -106,12 +115,11 @@ def forget(submitter: Submitter, name: str) -> None:
     _ask(submitter, wire.FORGET_BATCH, name)
 
 
-def _describe(submitter: Submitter, name: str) -> list[dict[str, Any]]:
+def _describe(submitter: Submitter, name: str) -> dict[str, Any]:
     check_name(name)
     answer = _ask(submitter, wire.DESCRIBE_BATCH, name)
-    sessions: list[dict[str, Any]] = answer["sessions"]
-    if sessions:
-        return sessions
+    if answer["sessions"]:
+        return answer
     raise UnknownBatch(
         f"the scheduler keeps no batch {name!r}. It may have been forgotten, or dropped after "
         "--results-retention or --results-expiry, or because its program has left more sessions than "

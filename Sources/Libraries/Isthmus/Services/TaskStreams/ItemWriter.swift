@@ -29,10 +29,14 @@ final class ItemWriter: Sendable {
     private let state: ClientMutex<State>
     /// The number of items that the reader has from earlier attempts.
     let delivered: Int
+    /// The last of those items, if the scheduler still has it.
+    let lastDelivered: EncodedValue?
 
     init(_ client: Client, _ name: String) async throws {
         endpoint = ServiceEndpoint(client, "streams", name).bound
-        delivered = try await Self.sync(endpoint, within: nil)
+        let reply = try await Self.sync(endpoint, within: nil)
+        delivered = try reply.decoded()
+        lastDelivered = reply.values.first
         state = ClientMutex(State(first: delivered))
     }
 
@@ -87,12 +91,14 @@ final class ItemWriter: Sendable {
         try state.withLock { state throws in try Self.dropTaken(&state) }
     }
 
-    private static func sync(_ endpoint: ServiceEndpoint, within timeout: Duration?) async throws -> Int {
+    private static func sync(
+        _ endpoint: ServiceEndpoint, within timeout: Duration?
+    ) async throws -> ServiceReply {
         let reply = Promise<ServiceReply>()
         _ = try endpoint.post("sync", [:], kind: .awaited, acquires: true) { reply.resolve($0) }
         await endpoint.session.wait(for: reply, within: timeout)
         guard let result = reply.result else { throw CancellationError() }
-        return try result.get().decoded()
+        return try result.get()
     }
 
     private static func dropTaken(_ state: inout State) throws {

@@ -51,6 +51,13 @@ struct StreamProducer {
     /// The large items that the reader may still need.
     private var kept: [(handle: TaskHandle, taken: Promise<Void>?)] = []
 
+    /// The warnings for the outcomes of running attempts. The key of an attempt that runs alone is nil.
+    private static let warnings = ClientMutex<[AttemptID?: String]>([:])
+
+    static func takeWarning(of guest: AttemptID?) -> String? {
+        warnings.withLock { $0.isEmpty ? nil : $0.removeValue(forKey: guest) }
+    }
+
     /// Takes the ticket off the end of the arguments.
     static func split(_ arguments: [NeutralValue], _ name: String) throws(CallFailure) -> (
         StreamTicket, [NeutralValue]
@@ -85,10 +92,12 @@ struct StreamProducer {
             for try await item in items {
                 try Task.checkCancellation()
                 count += 1
+                if count == writer.delivered { try compareWithDelivered(item, writing) }
                 if count > writer.delivered { try await send(try encode(item, count, writing)) }
             }
             // Many sequences end without an error when their task is cancelled.
             try Task.checkCancellation()
+            if count < writer.delivered { warnOfSplice("it has ended after \(count) items this time") }
         } catch {
             if Task.isCancelled {
                 await Task { [writer] in try? await writer.finish(within: Limits.lastItemsTimeout) }.value
@@ -100,6 +109,22 @@ struct StreamProducer {
         }
         try await finish()
         await shelf?.close()
+    }
+
+    private func compareWithDelivered<Item>(_ item: Item, _ writing: NeutralWriting<Item>) throws {
+        guard let earlier = writer.lastDelivered, earlier.codec == .neutral else { return }
+        let bytes: [UInt8] = try encode(item, writer.delivered, writing).joined()
+        // The bytes are sorted, because each process has its own order of sets and dictionaries.
+        if bytes.sorted() != earlier.bytes.sorted() { warnOfSplice("the last of them differs this time") }
+    }
+
+    private func warnOfSplice(_ evidence: String) {
+        let guest: AttemptID? = TaskContext.current?.host == nil ? nil : TaskContext.current?.attemptID
+        let text =
+            "warning: the stream of \(name) was resumed after \(writer.delivered) items, but \(evidence), so "
+            + "its reader gets parts of different runs. Let a stream resume only if every run yields the "
+            + "same items"
+        Self.warnings.withLock { $0[guest] = text }
     }
 
     private func encode<Item>(

@@ -23,6 +23,7 @@ from ..call import Call, Reply, wait_async
 from . import limits
 from .items import encode
 from .protocol import Ticket
+from .splices import Delivered
 from .waiting import wait_blocking, wait_in_loop
 from .writer import Writer
 
@@ -63,7 +64,9 @@ def _run(ticket: Ticket, items: Iterator[Any], name: str) -> Any:
     writer = _connect(ticket)
     try:
         try:
-            delivered = _resume(writer, ticket, _wait(writer, writer.sync()), name)
+            sync = writer.sync()
+            _wait(writer, sync)
+            delivered = _resume(writer, ticket, sync, name)
             value = _send(writer, items, delivered, ticket["neutral"])
         finally:
             _close(items)
@@ -82,15 +85,18 @@ def _run(ticket: Ticket, items: Iterator[Any], name: str) -> Any:
         writer.close()
 
 
-def _send(writer: Writer, items: Iterator[Any], delivered: int, is_neutral: bool) -> Any:
+def _send(writer: Writer, items: Iterator[Any], delivered: Delivered, is_neutral: bool) -> Any:
     number = 0
     while True:
         try:
             item = next(items)
         except StopIteration as stop:
+            delivered.compare_count(number)
             return stop.value
         number += 1
-        if number <= delivered:
+        if number <= delivered.count:
+            if number == delivered.count:
+                delivered.compare_last(item)
             continue
         payload = encode(item, is_neutral, number)
         if not isinstance(payload, bytes):
@@ -123,7 +129,9 @@ async def _run_in_loop(ticket: Ticket, made: Awaitable[Any] | Any, name: str) ->
     writer = _connect(ticket) if is_connected else await asyncio.to_thread(_connect, ticket)
     try:
         try:
-            delivered = _resume(writer, ticket, await _wait_in_loop(writer, writer.sync()), name)
+            sync = writer.sync()
+            await _wait_in_loop(writer, sync)
+            delivered = _resume(writer, ticket, sync, name)
             value = await _send_in_loop(writer, items, delivered, ticket["neutral"])
         finally:
             if hasattr(items, "aclose"):
@@ -145,15 +153,18 @@ async def _run_in_loop(ticket: Ticket, made: Awaitable[Any] | Any, name: str) ->
         writer.close()
 
 
-async def _send_in_loop(writer: Writer, items: Any, delivered: int, is_neutral: bool) -> Any:
+async def _send_in_loop(writer: Writer, items: Any, delivered: Delivered, is_neutral: bool) -> Any:
     number, is_async = 0, isinstance(items, AsyncIterator)
     while True:
         try:
             item = await anext(items) if is_async else next(items)
         except (StopIteration, StopAsyncIteration) as stop:
+            delivered.compare_count(number)
             return getattr(stop, "value", None)
         number += 1
-        if number <= delivered:
+        if number <= delivered.count:
+            if number == delivered.count:
+                delivered.compare_last(item)
             if not number % limits.ITEMS_PER_WRITE_MAX:
                 await asyncio.sleep(0)
             continue
@@ -194,14 +205,15 @@ def _connect(ticket: Ticket) -> Writer:
     return Writer(client, ticket["isthmus.stream"], attempt)
 
 
-def _resume(writer: Writer, ticket: Ticket, delivered: int, name: str) -> int:
+def _resume(writer: Writer, ticket: Ticket, sync: Call[Any], name: str) -> Delivered:
     """Go on after the items that earlier attempts have delivered, if that is allowed."""
-    if delivered and not ticket["resumes"]:
+    delivered = Delivered(sync, name, ticket["neutral"])
+    if delivered.count and not ticket["resumes"]:
         raise TaskLost(
-            f"an earlier attempt of {name} ended after it had delivered {delivered} items, so the stream "
-            "cannot start again. If each attempt yields the same items, say idempotent=True"
+            f"an earlier attempt of {name} ended after it had delivered {delivered.count} items, so the "
+            "stream cannot start again. If each attempt yields the same items, say idempotent=True"
         )
-    writer.first = delivered
+    writer.first = delivered.count
     return delivered
 
 
