@@ -22,6 +22,10 @@ __all__ = ["Overlaps"]
 
 #: Linux's `struct flock`: type, whence, start, length and process.
 _LOCK: Final = struct.Struct("hhqqi4x")
+#: Linux's commands for the locks of an open file. A client on a Mac imports this module, and lacks them.
+_F_OFD_GETLK: Final = 36
+_F_OFD_SETLK: Final = 37
+_F_OFD_SETLKW: Final = 38
 #: The bytes of a journal that are locked by all its calls, and by those that have opened the file.
 _MEMBERS: Final = 0
 _WRITERS: Final = 1
@@ -119,18 +123,18 @@ class _Journal:
             if found.st_uid != os.geteuid() or found.st_nlink > 1:
                 raise PermissionError(f"{self._path} belongs to another user")
             self._start = found.st_size
-            self.lock(_MEMBERS, fcntl.F_RDLCK, fcntl.F_OFD_SETLKW)
+            self.lock(_MEMBERS, fcntl.F_RDLCK, _F_OFD_SETLKW)
             return os.fstat(self.descriptor).st_nlink > 0
         except BaseException:
             os.close(self.descriptor)
             raise
 
-    def lock(self, byte: int, kind: int, command: int = fcntl.F_OFD_SETLK) -> int:
+    def lock(self, byte: int, kind: int, command: int = _F_OFD_SETLK) -> int:
         answer = fcntl.fcntl(self.descriptor, command, _LOCK.pack(kind, os.SEEK_SET, byte, 1, 0))
         return int(_LOCK.unpack(answer)[0])
 
     def has_others(self, byte: int) -> bool:
-        return self.lock(byte, fcntl.F_WRLCK, fcntl.F_OFD_GETLK) != fcntl.F_UNLCK
+        return self.lock(byte, fcntl.F_WRLCK, _F_OFD_GETLK) != fcntl.F_UNLCK
 
     def append(self, line: str) -> int:
         return os.write(self.descriptor, f"{line}\n".encode())
