@@ -1,6 +1,7 @@
 import Foundation
 import Isthmus
 import Synchronization
+import TestTraits
 import Testing
 import Wire
 
@@ -31,7 +32,7 @@ func libraryWarnings(during body: () async throws -> Void) async throws -> [Stri
     return log.lines.withLock { $0 }
 }
 
-@Suite struct WrapperTests {
+@Suite(.exclusive) struct WrapperTests {
     private let date = Date(timeIntervalSince1970: 1.7e9)
 
     init() { ForwardingWrappers.report { LibraryWarning.log($0) } }
