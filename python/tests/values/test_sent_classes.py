@@ -6,6 +6,8 @@ import pytest
 from kit.cluster import DEADLINE_SECONDS as WAIT
 from kit.cluster import eventually
 
+from isthmus import Client
+
 SCRIPT = """
 factor = 2
 
@@ -15,6 +17,13 @@ class Model:
     def predict(self):
         return factor + self.offset
 """
+
+
+@pytest.fixture
+def cluster():
+    """A shared client would report the classes of earlier tests."""
+    with Client(slots=2) as client:
+        yield client
 
 
 def predict(cluster, model):
@@ -61,4 +70,14 @@ def test_a_call_that_has_the_changed_class_itself_is_not_reported(cluster, caplo
     for script["factor"] in range(4):
         task = cluster.submit(lambda model, more: model.predict() + more, script["Model"](), future)
         assert task.result(WAIT) == 10 + script["factor"]
+    assert "has changed" not in caplog.text
+
+
+def test_a_class_that_changes_before_the_first_future_and_is_sent_again_is_not_reported(cluster, caplog):
+    script = {"__name__": "__main__"}
+    exec(SCRIPT, script)
+    assert predict(cluster, script["Model"]()) == 2
+    script["factor"] = 3
+    task = cluster.submit(lambda model, more: model.predict() + more, script["Model"](), cluster.put(10))
+    assert task.result(WAIT) == 13
     assert "has changed" not in caplog.text

@@ -29,7 +29,7 @@ class _Sent:
     kind: ref[type]
     #: None: the class has no digest, or has been reported.
     digest: bytes | None
-    #: It spares the digest. It is made only for programs that pass futures.
+    #: It spares the digest. It is made when a call has the class again, or has a future.
     watch: Watch | None = None
 
 
@@ -48,9 +48,12 @@ class ChangedClasses:
     def renew(self, classes: Iterable[object]) -> None:
         """A call has the current state of these classes, and gives it to its executor."""
         for sent in self.sent:
-            watch = sent.watch
-            if watch is not None and watch.function in classes and not watch.holds(watch.function):
-                sent.digest = digest_of(watch.function)
+            kind = sent.kind()
+            if kind is None or sent.digest is None or kind not in classes:
+                continue
+            if sent.watch is None or not sent.watch.holds(kind):
+                sent.digest = digest_of(kind)
+                sent.watch = _watch(kind)
 
     def check(self) -> None:
         """A task with futures among its arguments is submitted."""
@@ -70,12 +73,17 @@ class ChangedClasses:
         self._next_check = ended + _PAUSE_FACTOR * (ended - began)
 
 
+def _watch(kind: type) -> Watch | None:
+    # Without a watch, each check compares the digests.
+    with contextlib.suppress(Exception):
+        return Watch(kind)
+    return None
+
+
 def _compare(sent: _Sent, kind: type) -> None:
     sent.watch = None
     if digest_of(kind) == sent.digest:
-        # Without a watch, each check compares the digests.
-        with contextlib.suppress(Exception):
-            sent.watch = Watch(kind)
+        sent.watch = _watch(kind)
         return
     sent.digest = None
     logging.getLogger("isthmus").warning(
