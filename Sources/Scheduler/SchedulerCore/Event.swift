@@ -105,10 +105,13 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
         static let held = Notes(rawValue: 1 << 1)
         static let largeArguments = Notes(rawValue: 1 << 2)
         static let lacksMemory = Notes(rawValue: 1 << 3)
+        static let named = Notes(rawValue: 1 << 4)
     }
 
     /// False for an exception that the task's `retry_on` does not include.
     package var isRetryable: Bool { notes.contains(.retryable) }
+    /// Whether the task has a `retry_on` that includes this failure, such as a timeout.
+    var isNamed: Bool { notes.contains(.named) }
     /// Whether the worker keeps the value until it is told to drop it.
     package var isHeld: Bool { notes.contains(.held) }
     /// Whether the arguments had at least `Limits.transferBytesMin`.
@@ -118,8 +121,8 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
 
     package init(
         task: TaskHandle, attempt: UInt32, worker: WorkerHandle, status: OutcomeStatus, reason: OutcomeReason,
-        codec: Codec, isRetryable: Bool = true, ranMicroseconds: UInt32, valueBytes: UInt32 = 0,
-        isHeld: Bool = false, argumentBytes: Int = 0, lacksMemory: Bool = false
+        codec: Codec, isRetryable: Bool = true, isNamed: Bool = false, ranMicroseconds: UInt32,
+        valueBytes: UInt32 = 0, isHeld: Bool = false, argumentBytes: Int = 0, lacksMemory: Bool = false
     ) {
         self.task = task
         self.attempt = attempt
@@ -128,6 +131,7 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
         self.reason = reason
         self.codec = codec
         notes = isRetryable ? .retryable : []
+        if isNamed { notes.insert(.named) }
         if lacksMemory { notes.insert(.lacksMemory) }
         if isHeld { notes.insert(.held) }
         if argumentBytes >= Limits.transferBytesMin { notes.insert(.largeArguments) }

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
 import textwrap
+import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -109,6 +111,8 @@ def test_retries_end_with_the_last_exception(client: isthmus.Client, tmp_path: P
         (ConnectionError, 3),  # the base class
         (tasks.OutOfStock, 3),
         ("cluster_tasks.OutOfStock", 3),
+        ("OutOfStock", 3),
+        ("other.OutOfStock", 1),
         ((KeyError, "OSError"), 3),  # a base of the base
         ((KeyError, "cluster_tasks.Other"), 1),
     ],
@@ -121,6 +125,49 @@ def test_only_exceptions_in_retry_on_are_retried(
     with pytest.raises(tasks.OutOfStock):
         chosen.submit(tasks.raise_until, str(trace), 99, tasks.OutOfStock).result(30)
     assert len(instants(trace)) == attempts
+
+
+@pytest.mark.parametrize(
+    ("failure", "wanted", "attempts"),
+    [
+        ("timeout", isthmus.TaskTimeout, 2),
+        ("timeout", "isthmus.TaskTimeout", 2),
+        ("timeout", TimeoutError, 2),
+        ("timeout", Exception, 2),
+        ("timeout", OSError, 1),
+        ("timeout", None, 1),
+        ("crash", isthmus.ExecutorCrashed, 4),
+        ("crash", isthmus.TaskTimeout, 3),
+        ("result", isthmus.NotSerializable, 2),
+        ("result", None, 1),
+        ("exported", "json.JSONDecodeError", 2),
+        ("namesake", ConnectionError, 1),
+    ],
+)
+def test_retry_on_names_the_error_that_the_caller_gets(
+    client: isthmus.Client, failure: str, wanted: Any, attempts: int
+) -> None:
+    def namesake() -> None:
+        raise type("ConnectionError", (Exception,), {"__module__": "library"})
+
+    chosen = client.options(retries=1, retry_on=wanted, timeout=0.1 if failure == "timeout" else None)
+    calls: dict[str, Any] = {
+        "timeout": (time.sleep, 600),
+        "crash": (os._exit, 1),
+        "result": (threading.Lock,),
+        "exported": (json.loads, "{"),
+        "namesake": (namesake,),
+    }
+    future = chosen.submit(*calls[failure])
+    assert future.exception(60) is not None
+    assert future.outcome.attempt == attempts
+
+
+def test_retry_on_says_what_it_cannot_match(client: isthmus.Client) -> None:
+    with pytest.warns(RuntimeWarning, match="DeadlineExceeded, but a task that ends in this way is not"):
+        client.options(retries=1, retry_on=(OSError, isthmus.DeadlineExceeded))
+    with pytest.raises(TypeError, match="classes or their names"):
+        client.options(retries=1, retry_on="OSError, KeyError")
 
 
 def test_retry_on_accepts_classes_of_the_main_module(shared: Cluster, tmp_path: Path) -> None:

@@ -243,6 +243,14 @@ def test_retries(client: TaskView, tmp_path: Path) -> None:
 
 
 @pytest.mark.full
+def test_a_timeout_is_retried_if_it_is_named(client: TaskView) -> None:
+    future = client.options(timeout=0.2, retries=1, retry_on=isthmus.TaskTimeout).submit(time.sleep, 30)
+    assert isinstance(future.exception(SECONDS), isthmus.TaskTimeout)
+    assert future.outcome is not None
+    assert future.outcome.attempt == 2
+
+
+@pytest.mark.full
 def test_many_small_tasks(client: TaskView) -> None:
     def invert(number: int) -> float:
         return 1 / number

@@ -201,7 +201,7 @@ class Client(ClosableView):
             grace: seconds that a stopped task has to clean up before its executor is killed. Default: 1.
             retries: how often to retry if the function raises or the task cannot be loaded. Default: 0.
             retry_on: the exceptions that cause a retry: a class, its name, or a tuple of these. Subclasses
-                are included. Default: every exception.
+                are included. Default: every exception of the function, so not `TaskTimeout`.
             backoff: seconds before the first retry. The delay doubles for each further retry, with jitter.
             backoff_max: the longest delay between retries, in seconds. Default: 30.
             idempotent: False if the task must never start a second time. It may then fail with `TaskLost`.
@@ -288,7 +288,8 @@ class Client(ClosableView):
 
         The new client has this client's cluster, settings, code and initializer. If you give no name, read
         the generated one from its `name`. Its `shutdown`, the end of its `with` block and the end of the
-        program only wait until its tasks are accepted. Ctrl-C does not cancel them.
+        program only wait until its tasks are accepted. Ctrl-C does not cancel them. If the scheduler has
+        refused a task, `flush` and `shutdown` raise `TaskRefused`.
 
         With `discard_results`, the scheduler drops each result or failure as soon as the new client has
         dropped the future or has left. The batch then contains only unfinished tasks.
@@ -306,6 +307,8 @@ class Client(ClosableView):
         """Return a future for each task of the named batch, in the order of submission.
 
         The futures can be arguments of other tasks. Their `cancel` cancels the task, but Ctrl-C does not.
+        A graph has a future for each node that is still kept, and the last one is its result. The `map` of a
+        detached client has one for each element, and that of a named client one for each chunk.
         Raises `UnknownBatch` if there is no such batch.
         """
         return _batches.attach(self._connection.session(), name)

@@ -96,8 +96,33 @@ extension TaskOptions.Retries {
         if let problem = TaskOptions.problem("retries", count, 0...Int(Int32.max)) { return problem }
         if let problem = TaskOptions.problem("backoff", backoff) { return problem }
         if let problem = TaskOptions.problem("maxBackoff", maxBackoff) { return problem }
-        return only.first { $0.isEmpty || $0.contains("\n") }.map {
+        return only.first { !Self.isName($0) }.map {
             "retries.only has the names of exception classes, not \"\($0)\""
+        }
+    }
+
+    /// The name of a generic type may have anything in its brackets.
+    private static func isName(_ text: String) -> Bool {
+        !text.isEmpty && !text.contains("\n") && !text.prefix { $0 != "<" }.contains { " ,|*(".contains($0) }
+    }
+
+    /// Failures that end a task whatever its options say, as the two clients name them.
+    private static let finalFailures = Set(
+        """
+        DeadlineExceeded DependencyFailed ActorEnded TaskRefused PoolFull InitializerFailed ValueLost \
+        ResultNotLoadable SessionLost deadlineExceeded dependencyFailed refused initializerFailed valueLost \
+        resultNotDecodable sessionLost cancelled
+        """.split(separator: " "))
+
+    /// It is no error, because the function may pass on such a failure of a task that it has submitted.
+    var warning: String? {
+        only.first { name in
+            let parts = name.split(separator: ".")
+            let isOwn = parts.count == 1 || parts.first == "isthmus" || parts.first == "IsthmusError"
+            return isOwn && Self.finalFailures.contains(parts.last ?? "")
+        }.map {
+            "retries.only names \($0), but a task that ends in this way is not retried. It is retried only if "
+                + "its function raises that error. To retry slow attempts, use timeout and \"TaskTimeout\""
         }
     }
 }

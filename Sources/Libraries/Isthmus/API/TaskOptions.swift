@@ -174,7 +174,9 @@ extension TaskOptions {
         /// The longest delay. Nil: the cluster's limit.
         public var maxBackoff: Duration?
         /// Retry only after these exceptions and their subclasses. They are named as in a traceback:
-        /// `ValueError`, `requests.exceptions.Timeout`. Empty: after any exception.
+        /// `ValueError`, `requests.exceptions.Timeout`; a Swift error by its type. Empty: after any exception
+        /// of the function. A timeout is retried only if this has `TaskTimeout`, `TimeoutError` or
+        /// `Exception`. Likewise, `ExecutorCrashed` adds retries to the two repetitions after a crash.
         public var only: [String]
 
         /// Makes a retry policy. Parameters that are omitted keep their defaults.

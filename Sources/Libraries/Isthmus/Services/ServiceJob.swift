@@ -32,6 +32,7 @@ struct ServiceJob {
         ]
         definition = EncodedValue(.neutral, bytes)
         values = [definition, call].compactMap { $0 }
+        session?.warn(of: options)
         session?.initializerWarning.note(stored: function)
         guard options.needsCode(for: function), let session, let loss = try keepCode(of: session, options)
         else {

@@ -1,5 +1,6 @@
 import Logging
 import Posix
+import Synchronization
 import TaskModel
 import Wire
 
@@ -87,6 +88,7 @@ final class ClientSession: Sendable {
     let shipment: Shipment
     let logger: Logger
     let initializerWarning: InitializerWarning
+    let hasWarnedOfRetries = Atomic(false)
 
     init(_ settings: ClientSettings, _ forwarder: OutputForwarder, isLocal: Bool) throws(IsthmusError) {
         isDetached = settings.purpose == .detached

@@ -1,6 +1,8 @@
 // Tasks name their function and their options by numbers. The scheduler is told to forget those that were
 // not used for long, and keeps them for the tasks that have them. So a client may use any number of both.
 
+import Logging
+import Synchronization
 import TaskModel
 import Wire
 
@@ -40,7 +42,15 @@ extension ClientSession {
         {
             return last
         }
+        warn(of: options)
         return try CheckedCall(function, options)
+    }
+
+    func warn(of options: TaskOptions) {
+        guard let warning = options.retries.warning,
+            !hasWarnedOfRetries.exchange(true, ordering: .relaxed)
+        else { return }
+        logger.warning("\(warning)")
     }
 }
 

@@ -94,9 +94,9 @@ extension Scheduler {
         if row.flags.contains(.cancelledUnlessStarted), !report.mayHaveCalled { return .cancel }
         if backends.isInUse, isUnfit(task, report) { return .runElsewhere }
         switch report.status {
-        case .value, .cancelled, .timedOut, .refused:
+        case .value, .cancelled, .refused:
             return .commit
-        case .exception:
+        case .exception, .timedOut:
             let isRetried = report.allowsRetry && row.retriesLeft > 0
             return isRetried ? .retry : .commit
         case .lost:
@@ -104,6 +104,7 @@ extension Scheduler {
             case .executorCrashed, .memoryLimit:
                 if isCallOfEndingActor(task) { return .lose }
                 let again = row.flags.contains(.idempotent) && row.crashes < Limits.executorCrashesMax
+                if !again, report.allowsRetry, row.retriesLeft > 0 { return .retry }
                 return again ? .repeatAfterCrash : .commit
             case .workerLost:
                 return .lose

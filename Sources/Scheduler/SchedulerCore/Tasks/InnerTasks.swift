@@ -77,7 +77,7 @@ extension Scheduler {
             requeue(task, now: now)
             return .dropped
         }
-        if report.status == .exception, report.allowsRetry, tasks[task].retriesLeft > 0 {
+        if report.allowsRetry, tasks[task].retriesLeft > 0 {
             noteRun(of: task, into: &actions)
             retry(task, after: report, now: now)
             return .dropped

@@ -34,8 +34,11 @@ struct LoadFailures {
 extension AttemptReport {
     var isLoadError: Bool { reason == .functionNotLoadable || reason == .argumentsNotLoadable }
 
-    /// Whether `retries` apply to its exception. A result that cannot be sent would be the same next time.
-    var allowsRetry: Bool { (reason == .none || isLoadError) && isRetryable }
+    /// Whether `retries` apply to its failure. A timeout, a crash or a result that cannot be sent would most
+    /// likely be the same next time, so they apply to those only if `retry_on` says so.
+    package var allowsRetry: Bool {
+        isNamed || status == .exception && (reason == .none || isLoadError) && isRetryable
+    }
 }
 
 extension Scheduler {

@@ -120,10 +120,11 @@ final class AttemptEnds: Part {
             // Its worker has to drop the value, as for an unknown task.
             return (try fail(head, why, by: worker).task, false)
         }
+        let isNamed = isNamed(head, record, of: frame, task)
         let report = AttemptReport(
             task: task, attempt: head.attempt.number,
             worker: worker ?? WorkerHandle(index: .max, generation: .max), status: head.status,
-            reason: head.reason, codec: codec, isRetryable: isRetryable(head, record, of: frame, task),
+            reason: head.reason, codec: codec, isRetryable: isNamed != false, isNamed: isNamed == true,
             ranMicroseconds: head.ranMicroseconds, valueBytes: UInt32(clamping: valueBytes),
             isHeld: isHeld && head.status == .value,
             argumentBytes: tasks.holds(task) ? Int(tasks[task].submissionBytes) : 0,
@@ -368,28 +369,19 @@ final class AttemptEnds: Part {
     // Which exceptions let a task run again: by its option `retry_on`, or on another worker. Only their
     // summaries are read, so nothing is unpickled here.
 
-    /// False for an exception that the task's `retry_on` does not include.
-    private func isRetryable(
+    /// Whether the task's `retry_on` includes the error of the attempt; nil if it has no such option.
+    private func isNamed(
         _ head: OutcomeHead, _ record: Record, of frame: ReceivedFrame, _ task: TaskHandle
-    ) -> Bool {
-        guard head.status == .exception, tasks.holds(task) else { return true }
+    ) -> Bool? {
+        guard head.status != .value, tasks.holds(task) else { return nil }
         let entry = tasks[task]
         // A late report may be about a task that has ended, and has released its function.
-        guard entry.isCharged, let client = peers.client(entry.client) else { return true }
-        let wanted = client.options.usable(entry.options).retryOn
-        if wanted.isEmpty { return true }
-        var names = Self.exceptionNames(of: StoredRecord(record, of: frame))
-        if head.reason == .functionNotLoadable || head.reason == .argumentsNotLoadable {
-            // The summary is that of the cause. Users name the class that the Python client raises.
-            let own =
-                ["TaskNotLoadable"] + (names.contains("ModuleNotFoundError") ? ["TaskModuleNotFound"] : [])
-            names += own.flatMap { ["isthmus.errors.\($0)", "isthmus.\($0)"] }
-        }
-        if functions[entry.function].kind == .command {
-            if names == ["CommandFailed"] { names += Self.namesOfFailedCommand }
-            names += ["Exception", "BaseException"]
-        }
-        return names.contains { wanted.contains($0) }
+        guard entry.isCharged, let client = peers.client(entry.client) else { return nil }
+        let options = client.options.usable(entry.options)
+        if options.retries == 0, options.retryOn.isEmpty { return nil }
+        let summary = StoredRecord(record, of: frame).exceptionSummary()
+        return ErrorClasses.match(
+            options.retryOn, head, summary: summary, kind: functions[entry.function].kind)
     }
 
     /// What the task requires from now on, if its executor blames its own environment and another worker
@@ -404,21 +396,5 @@ final class AttemptEnds: Part {
         if ended.head.reason == .initializerFailed { return "initializer" }
         if ended.report.lacksMemory { return "memory for \(ended.head.attempt.task)" }
         return ended.outcome.exceptionSummary()?["lack"]?.string
-    }
-
-    /// The class that the Python client raises for an exit status, and its base classes in that package.
-    private static let namesOfFailedCommand = [
-        "isthmus.CommandFailed", "isthmus._command_outcomes.CommandFailed", "isthmus.RemoteError",
-        "isthmus.errors.RemoteError", "isthmus.IsthmusError", "isthmus.errors.IsthmusError",
-    ]
-
-    /// The names of the exception's class and its base classes, from the executor's summary; empty if there
-    /// is none.
-    private static func exceptionNames(of outcome: StoredRecord) -> [String] {
-        guard let summary = outcome.exceptionSummary() else { return [] }
-        var names: [String] = []
-        if let name = summary["class"]?.string { names.append(name) }
-        if case .array(let bases) = summary["bases"] { names += bases.compactMap(\.string) }
-        return names
     }
 }

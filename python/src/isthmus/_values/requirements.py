@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import warnings
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
@@ -21,6 +22,13 @@ _UNITS: Final = {"": 1} | {f"{u}i": 1 << (10 * n) for n, u in enumerate("KMGT", 
     u: 1000**n for n, u in enumerate("KMGT", 1)
 }  # fmt: skip
 _AMOUNT_MAX: Final = 2**63
+#: The name of a generic Swift type may have anything in its brackets.
+_CLASS_NAME: Final = re.compile(r"[^\s,|*(<]+(<.*)?|<.+")
+#: Failures that end a task whatever its options say.
+_FINAL_FAILURE: Final = re.compile(
+    r"(isthmus\.(errors\.)?)?(DeadlineExceeded|DependencyFailed|ActorEnded|TaskRefused|PoolFull"
+    r"|InitializerFailed|ValueLost|ResultNotLoadable|SessionLost)"
+)
 
 #: A mapping in a form that can be hashed and compared.
 Pairs = tuple[tuple[str, Any], ...]
@@ -164,7 +172,16 @@ def exception_names(value: Any) -> tuple[str, ...] | None:
     wanted = value if isinstance(value, (tuple, list)) else (value,)
     if not wanted:
         raise ValueError("retry_on names no exception: leave it out to retry on every one, or set retries=0")
-    return tuple(map(_exception_name, wanted))
+    names = tuple(map(_exception_name, wanted))
+    for name in filter(_FINAL_FAILURE.fullmatch, names):
+        # It is no error, because the function may pass on such a failure of a task that it has submitted.
+        warnings.warn(
+            f"retry_on names {name}, but a task that ends in this way is not retried. It is retried only if "
+            "its function raises that exception. To retry slow attempts, use timeout and TaskTimeout",
+            RuntimeWarning,
+            stacklevel=1,
+        )
+    return names
 
 
 def _exception_name(value: Any) -> str:
@@ -172,7 +189,7 @@ def _exception_name(value: Any) -> str:
         if value.__module__ in {"builtins", "__main__"}:
             return value.__qualname__
         return f"{value.__module__}.{value.__qualname__}"
-    if isinstance(value, str) and value and "\n" not in value:
+    if isinstance(value, str) and _CLASS_NAME.fullmatch(value):
         # Tracebacks omit the module name for classes of these two modules.
         return value.removeprefix("__main__.").removeprefix("builtins.") or value
     raise TypeError(f"retry_on has exception classes or their names, not {value!r}")

@@ -17,6 +17,7 @@ struct SharedDefinition {
                 "enqueue does not take the option deadline, since a job may wait: use timeout")
         }
         let job = try ServiceJob(function, options, of: nil)
+        session.warn(of: options)
         session.initializerWarning.note(stored: function)
         var (arguments, values) = (job.arguments, job.values)
         var identity = ByteWriter(capacity: 256)
