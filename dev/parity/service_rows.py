@@ -74,10 +74,11 @@ SERVICE_ROWS: dict[str, list[Row]] = {
     ],
     "Jobs": [
         Row(
-            "a job with a delay, a time, a key or a rate",
-            "Client.enqueue*; Rate*",
-            "Client.enqueue*; ClusterJob.Rate*",
+            "a job with a delay, a time, a key, a rate or a limit",
+            "Client.enqueue*; Rate*; Limit; Limit.*",
+            "Client.enqueue*; JobOptions*; ClusterJob.Rate*; ClusterJob.Limit*",
         ),
+        Row("snoozing a job", "Snooze*", "Snooze*"),
         Row(
             "status, result and cancelling by id",
             "Client.job; Job; Job.*; UnknownJob",

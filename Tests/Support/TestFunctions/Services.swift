@@ -33,6 +33,18 @@ func registerServiceFunctions(in registry: inout TaskRegistry) {
     registry.register("reportHalf") { () async throws -> Bool in
         try await TaskContext.current?.reportProgress(1, of: 2, message: "half") ?? false
     }
+    // Its first runs snooze, and the next ones fail. The counter of this name counts them.
+    registry.register("snoozeThenFail") { (name: String, snoozes: Int, failures: Int) async throws -> Int in
+        let run = try await client().counter(name).add()
+        if run <= snoozes { throw Snooze(for: .seconds(3_600)) }
+        if run <= snoozes + failures { throw Oops(description: "run \(run)") }
+        return TaskContext.current?.attempt ?? 0
+    }
+    registry.register("hangOnce") { () async throws -> Int in
+        let attempt = TaskContext.current?.attempt ?? 0
+        if attempt == 1 { try await Task.sleep(for: .seconds(600)) }
+        return attempt
+    }
     registry.register("putInGap") { (folder: String) async throws -> String in
         _ = FileManager.default.createFile(atPath: folder + "/swift.runs", contents: nil)
         while !FileManager.default.fileExists(atPath: folder + "/gap") {

@@ -51,6 +51,7 @@ from .errors import (
     ServiceError,
     SessionLost,
     SessionRefused,
+    Snooze,
     TaskLost,
     TaskModuleNotFound,
     TaskNotLoadable,
@@ -86,7 +87,7 @@ if TYPE_CHECKING:
         report_progress,
         report_progress_async,
     )
-    from ._services.enqueuing import Rate
+    from ._services.enqueuing import Limit, Rate
     from ._services.job_calls import JobChanges
     from ._services.job_selection import JobSelection
     from ._services.locks import Held, Lock
@@ -144,6 +145,7 @@ __all__ = [
     "JobDetails",
     "JobSelection",
     "JobStatus",
+    "Limit",
     "LimitExceeded",
     "Lock",
     "Message",
@@ -170,6 +172,7 @@ __all__ = [
     "Serving",
     "SessionLost",
     "SessionRefused",
+    "Snooze",
     "StaleCodeWarning",
     "StoreMemory",
     "Stream",
@@ -231,6 +234,7 @@ _OF_SERVICES = {
     "JobDetails": "enqueued",
     "JobSelection": "job_selection",
     "JobStatus": "enqueued",
+    "Limit": "enqueuing",
     "Lock": "locks",
     "Message": "message",
     "Queue": "queues",

@@ -11,6 +11,7 @@ from concurrent.futures.process import BrokenProcessPool
 from pickle import PicklingError
 
 from isthmus_bridge.base.exceptions import IsthmusError as IsthmusError  # noqa: PLC0414 - it is exported
+from isthmus_bridge.base.exceptions import Snooze as Snooze  # noqa: PLC0414 - it is exported
 
 
 class ClusterError(IsthmusError):

@@ -57,22 +57,28 @@ extension SwiftExecutor {
                 return failure("ArgumentsNotDecodable", .argumentsNotLoadable, text)
             case CallFailure.resultNotEncodable(let text):
                 return failure("ResultNotEncodable", .notSerializable, text)
+            case let snooze as Snooze:
+                let delay = NeutralPair(.string("snooze_us"), snooze.duration.microsecondsArgument)
+                return failure("Snooze", .none, snooze.description, facts: [delay])
             default:
                 return failure("\(type(of: error))", .none, SwiftFailure.text(of: error))
             }
         }
     }
 
-    static func failure(_ type: String, _ reason: OutcomeReason, _ text: String) -> Ending {
+    static func failure(_ type: String, _ reason: OutcomeReason, _ text: String, facts: [NeutralPair] = [])
+        -> Ending
+    {
         var message = text
         if text.utf8.count > Limits.errorMessageBytesMax {
             message = String(decoding: text.utf8.prefix(Limits.errorMessageBytesMax), as: UTF8.self)
             message += " ... \(text.utf8.count - Limits.errorMessageBytesMax) bytes left out"
         }
-        let summary = NeutralValue.map([
+        let words = [
             NeutralPair(.string("class"), .string(type)), NeutralPair(.string("message"), .string(message)),
-        ])
-        // Encoding cannot fail: two strings always have a neutral form.
+        ]
+        let summary = NeutralValue.map(words + facts)
+        // Encoding cannot fail: strings and numbers always have a neutral form.
         let parts =
             (try? summary.encoded()).map {
                 [ExecutorRuntime.TaskOutcome.Part(.exceptionSummary, .neutral, $0)]

@@ -9,6 +9,7 @@ import traceback
 from contextvars import ContextVar
 from typing import Any, NamedTuple
 
+from isthmus_bridge.base.exceptions import Snooze
 from isthmus_bridge.base.limits import (
     EXCEPTION_BASES_MAX,
     EXCEPTION_BYTES_MAX,
@@ -45,6 +46,8 @@ class Failure(NamedTuple):
     """See `values.exception_fields`."""
     lack: str = ""
     """Unless it is empty, the scheduler may try another worker; see `missing_libraries.lack`."""
+    snooze_microseconds: int | None = None
+    """The delay that a `Snooze` asks for."""
 
     def summary(self) -> dict[str, object]:
         """What the scheduler and clients in other languages learn, besides the traceback."""
@@ -54,6 +57,7 @@ class Failure(NamedTuple):
             "bases": list(self.bases),
             "attributes": [list(pair) for pair in self.attributes],
             **({"lack": self.lack} if self.lack else {}),
+            **({} if self.snooze_microseconds is None else {"snooze_us": self.snooze_microseconds}),
         }
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -100,7 +104,15 @@ def describe(error: BaseException, *, is_loading: bool = False) -> Failure:
         bases=tuple(_class_name(kind) for kind in type(error).__mro__[:-1][:EXCEPTION_BASES_MAX]),
         attributes=_attributes(error),
         lack=lack,
+        snooze_microseconds=None if is_loading else _snooze_microseconds(error),
     )
+
+
+def _snooze_microseconds(error: BaseException) -> int | None:
+    try:
+        return round(error.seconds * 1e6) if isinstance(error, Snooze) else None
+    except _RAISED_BY_CLASSES:
+        return None
 
 
 def _environment(error: BaseException, *, is_loading: bool) -> tuple[str, str]:

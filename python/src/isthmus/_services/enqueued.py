@@ -39,8 +39,8 @@ class JobStatus:
 
     #: The id to pass to `Client.job`.
     id: str
-    #: "scheduled" until the job is due, "waiting" for its rate limit or a slot, "running" (also between
-    #: attempts), and finally "succeeded", "failed" or "cancelled".
+    #: "scheduled" during its delay or a snooze; "waiting" for a retry, its rate, its limit or a slot;
+    #: "running"; and finally "succeeded", "failed" or "cancelled".
     state: State
     #: The name of its function.
     function: str
@@ -48,11 +48,11 @@ class JobStatus:
     key: str | None
     #: When the cluster accepted the job, in UTC.
     enqueued: datetime
-    #: The earliest time at which the job may start, in UTC.
+    #: The earliest time at which its next attempt may start, in UTC.
     due: datetime
     #: When the job ended, in UTC; None until then.
     ended: datetime | None
-    #: The id of the job's task, for `isthmus explain`.
+    #: The id of the job's task, for `isthmus explain`. It has none between two attempts.
     task: str | None
     #: The number of the latest attempt; 0 before the first.
     attempt: int
@@ -62,10 +62,14 @@ class JobStatus:
     total: int | None
     #: The message of that report.
     message: str
-    #: Why the job failed, why no worker can run it, or why its result was not kept.
+    #: Why the job or its last attempt failed, why no worker can run it, or why its result was not kept.
     error: str | None
     #: Its place in listings: a job that is enqueued later has a higher number.
     number: int = field(default=0, compare=False)
+    #: How often it has raised `Snooze`.
+    snoozes: int = 0
+    #: The name of its `Limit`.
+    limit: str | None = None
 
 
 @dataclass(frozen=True)
@@ -119,7 +123,8 @@ class Job(Handle, Generic[T]):
     def cancel(self, *, running: bool = True) -> bool:
         """Cancel the job. Returns True if its function has not been called and never will be.
 
-        A job that has begun is stopped, unless `running` is false.
+        A job that has begun is stopped, unless `running` is false. Clear a backlog with `running=False`,
+        because each stopped job would let the next one start.
         """
         return bool(run(self._about("cancel", running=None if running else False)))
 
@@ -131,7 +136,7 @@ class Job(Handle, Generic[T]):
         """Wait for the job to end, and return its value or raise its exception, as a future does.
 
         Raises `TimeoutError` after `timeout` seconds, and the job goes on. Raises `ServiceError` if the
-        outcome could not be kept.
+        outcome could not be kept, and `RuntimeError` in place of the job's `SystemExit`.
         """
         return run(self._result(timeout))
 
@@ -168,17 +173,22 @@ class Job(Handle, Generic[T]):
         """
         return self._changed(change(self._owner(), "retry", self.id, {}))
 
+    def run_now(self) -> bool:
+        """End the wait for a delay, a retry or a snooze. Returns False if the job has no such wait."""
+        return self._changed(change(self._owner(), "run_now", self.id, {}))
+
     def delete(self) -> None:
         """Delete a finished job. Raises `ServiceError` if it has not ended."""
         self._changed(change(self._owner(), "delete", self.id, {}))
 
     def update(self, fn: Callable[..., object], /) -> bool:
-        """Like `JobSelection.update`. Raises `ServiceError` if the job has a task now."""
+        """Like `JobSelection.update`. Raises `ServiceError` with the reason if it cannot be changed."""
         return self._changed(update(self._owner(), fn, self.id, {}))
 
     details_async = awaitable(details)
     arguments_async = awaitable(arguments)
     retry_async = awaitable(retry)
+    run_now_async = awaitable(run_now)
     delete_async = awaitable(delete)
     update_async = awaitable(update)
 
@@ -251,6 +261,7 @@ def report_progress(done: int, total: int | None = None, message: str = "") -> b
     """Record the progress of the running job in its `JobStatus`. Each report waits for the scheduler.
 
     Returns false if this code does not run as a job, so that its function can also be called directly.
+    A new attempt starts without progress.
     """
     return run(_report(done, total, message))
 

@@ -27,10 +27,12 @@ _RATE_COUNT_MAX: Final = 1_000_000
 
 @dataclass(frozen=True)
 class Rate:
-    """A rate limit for `Client.enqueue`: at most `count` jobs start within any `per` seconds.
+    """A rate limit for `Client.enqueue`: at most `count` attempts start within any `per` seconds.
 
     All jobs in the cluster whose rates have the same `name` share the limit. If their `count` or `per`
-    differ, the values of the most recently enqueued job apply.
+    differ, the values of the most recently enqueued job apply. Jobs are admitted in the order in which they
+    became due, and `priority` applies only after that. A job that no worker can run lets the others pass
+    after `--unservable-grace`.
     """
 
     name: str
@@ -44,11 +46,41 @@ class Rate:
             raise ValueError(f"per is more than 0 seconds, not {self.per!r}")
 
 
-def rules_of(delay: object, at: object, key: object, rate: object, keep: object) -> dict[str, object]:
-    """The arguments of the verb `enqueue`. Raises `TypeError` and `ValueError`."""
-    rules: dict[str, object] = {"key": key}
-    if key is not None:
-        check_name("a job's key", key)
+@dataclass(frozen=True)
+class Limit:
+    """A limit for `Client.enqueue`: at most `count` of the jobs whose limits have this `name` run at once.
+
+    The others take no slot while they wait. If their `count` differs, that of the most recently enqueued job
+    applies.
+    """
+
+    name: str
+    count: int = 1
+
+    def __post_init__(self) -> None:
+        check_name("a limit", self.name)
+        check_integer("count", self.count, 1, _RATE_COUNT_MAX)
+
+
+def key_rules(key: object, keep_key: object, replace: object) -> dict[str, object]:
+    """Like `rules_of`, for the key."""
+    if not isinstance(replace, bool):
+        raise TypeError(f"replace is True or False, not {replace!r}")
+    if key is None:
+        if keep_key is not None or replace:
+            raise TypeError("keep_key and replace are rules for a key: give the job one")
+        return {}
+    check_name("a job's key", key)
+    if replace and keep_key is not None:
+        raise TypeError("enqueue() takes keep_key or replace, not both")
+    kept = None if keep_key is None else microseconds("keep_key", keep_key)
+    # An earlier scheduler refuses the arguments that it does not know, unless they are None.
+    return {"key": key, "key_hold_us": kept, "replace": replace or None}
+
+
+def rules_of(delay: object, at: object, rate: object, limit: object, keep: object) -> dict[str, object]:
+    """Arguments of the verb `enqueue`. Raises `TypeError` and `ValueError`."""
+    rules: dict[str, object] = {}
     if delay is not None:
         rules["delay_us"] = microseconds("delay", delay)
     if keep is not None:
@@ -67,6 +99,10 @@ def rules_of(delay: object, at: object, key: object, rate: object, keep: object)
         if not isinstance(rate, Rate):
             raise TypeError(f'rate is a Rate, such as isthmus.Rate("mail", 100, per=60), not {rate!r}')
         rules.update(rate=rate.name, rate_count=rate.count, rate_period_us=microseconds("per", rate.per))
+    if limit is not None:
+        if not isinstance(limit, Limit):
+            raise TypeError(f'limit is a Limit, such as isthmus.Limit("account-7", 1), not {limit!r}')
+        rules.update(limit=limit.name, limit_count=limit.count)
     return rules
 
 

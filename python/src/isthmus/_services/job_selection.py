@@ -35,6 +35,7 @@ class JobSelection:
         function: Callable[..., Any] | str | None,
         since: float | timedelta | datetime | None,
         error: str | None,
+        key: str | None = None,
     ) -> None:
         check_listing(state, 1)
         if callable(function):
@@ -43,7 +44,9 @@ class JobSelection:
             check_name("a function", function)
         if error is not None and not isinstance(error, str):
             raise TypeError(f"error is a text that the jobs' errors contain, not {error!r}")
-        given: dict[str, Any] = {"state": state, "function": function, "error": error}
+        if key is not None:
+            check_name("a job's key", key)
+        given: dict[str, Any] = {"state": state, "function": function, "error": error, "key": key}
         if isinstance(since, datetime):
             if since.utcoffset() is None:
                 raise ValueError(f"since has no time zone: give {since} a tzinfo, or call its astimezone()")
@@ -92,6 +95,13 @@ class JobSelection:
         """
         return run(change(self._client, "retry", None, {**self._filter, "force": force}))
 
+    def run_now(self) -> JobChanges:
+        """Make the jobs due that wait for a delay, a retry or the end of a snooze.
+
+        They still wait for their rate, their limit and the end of a pause.
+        """
+        return run(change(self._client, "run_now", None, self._filter))
+
     def cancel(self, *, running: bool = True) -> JobChanges:
         """Cancel the unfinished jobs. If `running` is false, those that have begun go on."""
         return run(change(self._client, "cancel_many", None, {**self._filter, "running": running}))
@@ -101,9 +111,14 @@ class JobSelection:
         return run(change(self._client, "delete", None, self._filter))
 
     def update(self, fn: Callable[..., object], /) -> JobChanges:
-        """Give failed and delayed jobs this function, with the present files and `env` of this client.
+        """Give failed and unfinished jobs this function, with the present files and `env` of this client.
 
-        They keep their arguments and options. If the selection names no function, it means this one.
+        They keep their arguments and options, and a running job gets the function for its next attempt. If
+        the selection names no function, it means this one.
+
+        A job is skipped if it is of another language, would lose all its files, packages and variables, or
+        has a class or function of a script among its arguments, which would keep its old code. So is one with
+        another function name, command line or lambda, which `Job.update` can change.
         """
         if isinstance(fn, partial):
             raise TypeError("partials of one function cannot be told apart: call update on each Job")
@@ -127,6 +142,7 @@ class JobSelection:
 
     list_async = awaitable(list)  # noqa: A003 - it means the method
     retry_async = awaitable(retry)
+    run_now_async = awaitable(run_now)
     cancel_async = awaitable(cancel)
     delete_async = awaitable(delete)
     update_async = awaitable(update)

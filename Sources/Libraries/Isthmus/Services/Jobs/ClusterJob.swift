@@ -25,22 +25,35 @@ extension Client {
     ) async throws -> ClusterJob {
         var encoder = CallEncoder(function)
         for argument in repeat each arguments { try encoder.append(argument) }
+        let job = JobOptions(delay: delay, at: time, key: key, rate: rate, keep: keep)
         let call = try encoder.finish(keywords: keywords)
+        return try await enqueue(function, call: call, job: job, options: options)
+    }
+
+    /// Like the other `enqueue`, with all rules that a job can have.
+    ///
+    ///     try await client.enqueue(.python("shop:sync"), 7, job: JobOptions(limit: .init("account-7")))
+    @discardableResult
+    nonisolated(nonsending) public func enqueue<each Argument: Encodable>(
+        _ function: TaskFunction, _ arguments: repeat each Argument,
+        keywords: [String: any Encodable & Sendable] = [:], job: JobOptions,
+        options: TaskOptions = TaskOptions()
+    ) async throws -> ClusterJob {
+        var encoder = CallEncoder(function)
+        for argument in repeat each arguments { try encoder.append(argument) }
+        let call = try encoder.finish(keywords: keywords)
+        return try await enqueue(function, call: call, job: job, options: options)
+    }
+
+    nonisolated(nonsending) func enqueue(
+        _ function: TaskFunction, call: EncodedCall, job: JobOptions, options: TaskOptions
+    ) async throws -> ClusterJob {
         guard call.dependencies.isEmpty else {
             throw IsthmusError.argumentNotEncodable(
                 path: "", problem: "a job outlives the tasks of this client: await the value and pass that")
         }
         let envelope = try Envelope.current(for: function, options)
-        var rules = rate?.arguments ?? [:]
-        if let delay { rules["delay_us"] = delay.microsecondsArgument }
-        if let keep { rules["keep_us"] = keep.microsecondsArgument }
-        if let key { rules["key"] = .string(key) }
-        if let time {
-            guard let exact = Int64(exactly: (time.timeIntervalSince1970 * 1e6).rounded(.up)) else {
-                throw ServiceError(.invalid, "the time of a job is at most 100 years ahead")
-            }
-            rules["at"] = .int(exact)
-        }
+        var rules = try job.arguments()
         let definition = try SharedDefinition(function, options, of: lease.session)
         rules["definition"] = .string(definition.name)
         return try await send(
@@ -95,27 +108,19 @@ extension ServiceError.Code {
 ///
 /// Its methods throw `ServiceError` with the code `notFound` if there is no such job, or no longer.
 public struct ClusterJob: Sendable {
-    /// A limit on how many jobs start, in the whole cluster.
-    public struct Rate: Sendable {
-        fileprivate let arguments: ServiceArguments
-
-        /// At most `count` of the jobs with this name start within any `period`. The numbers of the job that
-        /// was enqueued last apply to all.
-        public init(_ name: String, _ count: Int, per period: Duration = .seconds(1)) {
-            arguments = [
-                "rate": .string(name), "rate_count": NeutralValue(count),
-                "rate_period_us": period.microsecondsArgument,
-            ]
-        }
-    }
-
     /// What `Client.job` takes, in any program.
     public let id: String
     /// Whether the call that has returned this has made the job, and not found it by its key or id.
     public let isNew: Bool
     let client: Client
 
-    var endpoint: ServiceEndpoint { ServiceEndpoint(client, "jobs", id) }
+    /// No job has an id that the protocol cannot carry.
+    var endpoint: ServiceEndpoint {
+        get throws(ServiceError) {
+            guard (1...Limits.serviceNameBytesMax).contains(id.utf8.count) else { throw .unknownJob(id) }
+            return ServiceEndpoint(client, "jobs", id)
+        }
+    }
 
     /// Its state and progress.
     public func status() async throws -> JobStatus { try await found(endpoint.call("status")).decoded() }
@@ -186,8 +191,8 @@ extension ServiceError {
     static func unknownJob(_ id: String) -> ServiceError {
         ServiceError(
             .notFound,
-            "there is no job \(id): the id is wrong, or the job has ended longer ago than its `keep`, or "
-                + "it was deleted or dropped for lack of room")
+            "there is no job \"\(id.prefix(Limits.serviceNameBytesMax))\": the id is wrong, or the job has "
+                + "ended longer ago than its `keep`, or it was deleted or dropped for lack of room")
     }
 }
 
@@ -195,11 +200,11 @@ extension ServiceError {
 public struct JobStatus: Sendable, Hashable, Decodable {
     /// Where a job is in its life.
     public enum State: String, Sendable, Decodable {
-        /// Its time has not come.
+        /// Its delay or a snooze has not ended.
         case scheduled
-        /// It waits for its rate, a worker or a slot.
+        /// It waits for a retry, its rate, its limit, a worker or a slot.
         case waiting
-        /// It has started. That includes the time between its attempts.
+        /// An attempt is running.
         case running
         /// It has ended in this way.
         case succeeded, failed, cancelled
@@ -223,23 +228,29 @@ public struct JobStatus: Sendable, Hashable, Decodable {
     public let total: Int?
     /// The message of that report.
     public let message: String
-    /// Why it has failed, why no worker can run it, or why its value is not kept.
+    /// Why it or its last attempt has failed, why no worker can run it, or why its value is not kept.
     public let error: String?
+    /// The name of its limit.
+    public let limit: String?
+    private let snoozeCount: Int?
     /// Its place in listings; nil from a scheduler that has no pages.
     let number: Int64?
     private let enqueuedMicroseconds: Int64
     private let dueMicroseconds: Int64
     private let endedMicroseconds: Int64?
 
+    /// How often it has snoozed.
+    public var snoozes: Int { snoozeCount ?? 0 }
     /// When the cluster got it.
     public var enqueued: Date { Date(microseconds: enqueuedMicroseconds) }
-    /// The earliest time of its start.
+    /// The earliest time of its next attempt.
     public var due: Date { Date(microseconds: dueMicroseconds) }
     /// When it has ended; nil if it has not.
     public var ended: Date? { endedMicroseconds.map { Date(microseconds: $0) } }
 
     private enum CodingKeys: String, CodingKey {
-        case id, state, function, key, task, attempt, done, total, message, error, number
+        case id, state, function, key, task, attempt, done, total, message, error, limit, number
+        case snoozeCount = "snoozes"
         case enqueuedMicroseconds = "enqueued"
         case dueMicroseconds = "due"
         case endedMicroseconds = "ended"

@@ -45,10 +45,15 @@ extension ClusterJob {
     /// - Throws: `ServiceError` if its arguments are not kept, or an unfinished job has its key.
     @discardableResult public func retry() async throws -> Bool { try changed(await alone.change("retry")) }
 
+    /// Makes a job due that waits for a delay, a retry or the end of a snooze. Returns false for any other job.
+    @discardableResult public func runNow() async throws -> Bool {
+        try changed(await alone.change("run_now"))
+    }
+
     /// Deletes a finished job. Throws `ServiceError` if it has not ended.
     public func delete() async throws { _ = try changed(await alone.change("delete")) }
 
-    /// See ``JobSelection/update(to:)``. Throws `ServiceError` if the job has a task now.
+    /// See ``JobSelection/update(to:)``. Throws `ServiceError` with the reason if it cannot be changed.
     @discardableResult public func update(to function: TaskFunction) async throws -> Bool {
         try changed(await alone.update(to: function))
     }

@@ -23,6 +23,12 @@ extension Client {
         ]
         return JobSelection(client: self, filter: filter.filter { $1 != nil }, function: function)
     }
+
+    /// Selects the jobs that were enqueued with this key. This does not ask the scheduler.
+    public func findJobs(state: JobStatus.State? = nil, key: String) -> JobSelection {
+        let filter = findJobs(state: state).filter.merging(["key": .string(key)]) { $1 }
+        return JobSelection(client: self, filter: filter, function: nil)
+    }
 }
 
 /// What a request for many jobs has done.
@@ -83,6 +89,10 @@ public struct JobSelection: Sendable {
         try await change("retry", ["force": .bool(force)])
     }
 
+    /// Makes the jobs due that wait for a delay, a retry or the end of a snooze. They still wait for their
+    /// rate, their limit and the end of a pause.
+    @discardableResult public func runNow() async throws -> JobChanges { try await change("run_now") }
+
     /// Cancels the unfinished jobs. If `running` is false, those that have begun go on.
     @discardableResult public func cancel(running: Bool = true) async throws -> JobChanges {
         try await change("cancel_many", ["running": .bool(running)])
@@ -91,8 +101,9 @@ public struct JobSelection: Sendable {
     /// Deletes the finished jobs, with their arguments and results.
     @discardableResult public func delete() async throws -> JobChanges { try await change("delete") }
 
-    /// Gives failed and delayed jobs this function, with the present files and environment of this client.
-    /// They keep their arguments and options. If the selection names no function, it means this one.
+    /// Gives failed and unfinished jobs this function, with the present files and environment of this client.
+    /// They keep their arguments and options, and a running job gets the function for its next attempt. If the
+    /// selection names no function, it means this one.
     @discardableResult public func update(to function: TaskFunction) async throws -> JobChanges {
         let definition = try SharedDefinition(
             function, TaskOptions(), of: client.lease.session, isUpdate: true)
@@ -119,7 +130,7 @@ public struct JobSelection: Sendable {
     {
         if id == Self.many { throw ServiceError.unknownJob(Self.many) }
         let name = id ?? Self.many
-        let endpoint = ServiceEndpoint(client, "jobs", name)
+        let endpoint = try client.job(name).endpoint
         var (changes, arguments) = (JobChanges(), filter.merging(own) { $1 })
         // It tells a selection without a filter from the id "*" of an earlier client.
         if id == nil { arguments["after"] = .int(0) }

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ..._services.codec import Codec
     from ..._services.counters import Counter, Event
     from ..._services.enqueued import Job, JobStatus, State
-    from ..._services.enqueuing import Rate
+    from ..._services.enqueuing import Limit, Rate
     from ..._services.job_selection import JobSelection
     from ..._services.locks import Lock
     from ..._services.nodes import NodeInfo
@@ -157,13 +157,15 @@ def schedule(
 
     Args:
         name: the name of the schedule. An existing schedule with this name is replaced.
-        when: a cron expression, or an interval in seconds or as a `timedelta`.
-        fn: a Python callable, or `swift(name)`.
-        timezone: the zone of the cron expression, for example "Europe/Berlin", or a `ZoneInfo`.
-        missed: what to do about runs that were due while no scheduler ran: "once" starts one task for all of
-            them, "skip" starts none, and "all" starts one for each.
+        when: a cron expression, or an interval in seconds or as a `timedelta`. In an expression, both 0 and 7
+            are Sunday, and `5/20` means 5, 25 and 45.
+        fn: a Python callable, or `swift(name)`. Its return values are discarded.
+        timezone: the zone of the cron expression, for example "Europe/Berlin", or a `ZoneInfo`. Ambiguous
+            abbreviations such as "PST" are refused.
+        missed: what to do about runs that are more than 60 seconds late, as after an outage: "once" starts
+            one task for all of them, "skip" starts none, and "all" starts one for each of the last 1,000.
         overlap: what to do if a run is due before the previous task has ended: "allow" starts another task,
-            "skip" omits the run, and "wait" delays it.
+            "skip" omits the run, and "wait" delays it, so that it may count as missed.
         kwargs: the keyword arguments of `fn`.
         task_options: see `Client.options`.
     """
@@ -230,7 +232,10 @@ def enqueue(
     delay: float | timedelta | None = None,
     at: datetime | None = None,
     key: str | None = None,
+    keep_key: float | timedelta | None = None,
+    replace: bool = False,
     rate: Rate | None = None,
+    limit: Limit | None = None,
     keep: float | timedelta | None = None,
     kwargs: Mapping[str, Any] | None = None,
     **task_options: Unpack[Options],
@@ -240,11 +245,19 @@ def enqueue(
     Returns when the cluster has accepted the job.
 
     Args:
-        fn: a Python callable, `swift(name)` or a command.
+        fn: a Python callable, `swift(name)` or a command. Its arguments cannot be futures.
         delay: the minimum number of seconds before the job starts.
-        at: the earliest time at which the job starts. It must have a time zone.
-        key: prevents duplicates. If an unfinished job has this key, that job is returned instead.
+        at: the earliest time at which the job starts, by the scheduler's clock. It must have a time zone. A
+            time in the past means now.
+        key: prevents duplicates. If an unfinished job has this key, that job is returned instead. All
+            functions and clients share one set of keys.
+        keep_key: how many seconds the key still prevents duplicates after the job has succeeded or failed.
+            Cancelling or deleting the job frees the key at once.
+        replace: whether an unfinished job with the same key takes this call's function, arguments and task
+            options. It keeps its due time. If it is running, it runs once more afterwards. This excludes
+            `keep_key`.
         rate: a rate limit, shared by all jobs whose `Rate` has the same name.
+        limit: how many of the jobs whose `Limit` has the same name run at once.
         keep: how many seconds the status and result are kept after the job ends. Default: an hour, or two
             weeks if it fails.
         kwargs: the keyword arguments of `fn`.
@@ -252,7 +265,8 @@ def enqueue(
     """
     from ..._services import enqueuing, steps
 
-    call, rules = (args, dict(kwargs or {})), enqueuing.rules_of(delay, at, key, rate, keep)
+    call = args, dict(kwargs or {})
+    rules = enqueuing.rules_of(delay, at, rate, limit, keep) | enqueuing.key_rules(key, keep_key, replace)
     return steps.run(enqueuing.enqueue(self, fn, call, rules, {**task_options}))
 
 
@@ -264,7 +278,10 @@ async def enqueue_async(
     delay: float | timedelta | None = None,
     at: datetime | None = None,
     key: str | None = None,
+    keep_key: float | timedelta | None = None,
+    replace: bool = False,
     rate: Rate | None = None,
+    limit: Limit | None = None,
     keep: float | timedelta | None = None,
     kwargs: Mapping[str, Any] | None = None,
     **task_options: Unpack[Options],
@@ -272,7 +289,8 @@ async def enqueue_async(
     """Like `enqueue`, without blocking the event loop. If this is cancelled, the job may exist."""
     from ..._services import enqueuing, steps
 
-    call, rules = (args, dict(kwargs or {})), enqueuing.rules_of(delay, at, key, rate, keep)
+    call = args, dict(kwargs or {})
+    rules = enqueuing.rules_of(delay, at, rate, limit, keep) | enqueuing.key_rules(key, keep_key, replace)
     return await steps.run_async(enqueuing.enqueue(self, fn, call, rules, {**task_options}))
 
 
@@ -304,15 +322,18 @@ def find_jobs(
     function: Callable[..., object] | str | None = None,
     since: float | timedelta | datetime | None = None,
     error: str | None = None,
+    key: str | None = None,
 ) -> JobSelection:
     """Select jobs, to list, retry, cancel or delete them. This does not ask the scheduler.
 
     Args:
-        function: a function, or its name with or without its module, such as "shop:invoice".
+        function: a function, or its name with or without its module, such as "shop:invoice". Commands
+            have the module "command", and Swift functions "swift".
         since: a time, or a duration before now. A finished job counts by its end, and any other by the time
             at which it was enqueued.
         error: a text that their error contains.
+        key: the key with which they were enqueued.
     """
     from ..._services.job_selection import JobSelection
 
-    return JobSelection(self, state, function, since, error)
+    return JobSelection(self, state, function, since, error, key)
