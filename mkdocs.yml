@@ -105,7 +105,6 @@ nav:
       - guides/tracing.md
   - Background work and messages:
       - Background work: guides/jobs.md
-      - Failed jobs: guides/failed-jobs.md
       - guides/queues.md
       - Queues over gRPC and Redis: guides/grpc.md
   - Ray, Dask and Celery:
