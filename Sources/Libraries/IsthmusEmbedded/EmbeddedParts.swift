@@ -15,8 +15,8 @@ struct EmbeddedParts: ClusterParts {
         }
 
         /// It names no control socket, because callers of the gRPC API would take it for theirs.
-        func readyLine(slots: Int?) async throws -> String {
-            try ReadyLine(addresses: await scheduler.listening(), control: "", slots: slots).text()
+        func readyLine(slots: Int?) async throws -> ReadyLine {
+            ReadyLine(addresses: try await scheduler.listening(), control: "", slots: slots)
         }
     }
 

@@ -31,7 +31,7 @@ package struct Assembly {
         configuration.objects = try store.settings()
         let process = try group(configuration, in: directory, Context())
         try await ServiceRunner(logger: Logger(label: "isthmus")).run(process.services) {
-            try await process.readyLine(slots: nil)
+            try await process.readyLine(slots: nil).text()
         }
     }
 
@@ -87,14 +87,19 @@ package struct Assembly {
         try await ServiceRunner(isEmbedded: isEmbedded, logger: Logger(label: "isthmus")).run(
             process.services + own + backendServices, beforeStop: workerService?.stop
         ) {
-            let line = try await process.readyLine(slots: slots)
+            var line = try await process.readyLine(slots: slots)
+            // The worker of a standby joins only after a takeover. An embedding client needs a leader.
+            if !isEmbedded, try await process.scheduler.control.isStandby(waits: workerService != nil) {
+                line.standby = true
+                return try line.text()
+            }
             try await workerService?.joined()
             do {
                 for backend in backends { try await backend.accepted() }
             } catch let error as WorkerError {
                 throw CommandFailure("\(error)")
             }
-            return line
+            return try line.text()
         }
     }
 

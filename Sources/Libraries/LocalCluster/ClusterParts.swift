@@ -31,9 +31,10 @@ package struct SchedulerPlan {
 
 /// A scheduler, and the services that stand beside it.
 package protocol SchedulerGroup: Sendable {
+    var scheduler: SchedulerService { get }
     /// They are stopped in reverse order.
     var services: [ServiceGroupConfiguration.ServiceConfiguration] { get }
 
     /// Waits until all of them serve.
-    func readyLine(slots: Int?) async throws -> String
+    func readyLine(slots: Int?) async throws -> ReadyLine
 }

@@ -66,6 +66,7 @@ private final class MeteredStore: CommitStore {
     var pollDescriptor: Int32? { store.pollDescriptor }
     var wantsSnapshot: Bool { store.wantsSnapshot }
     var storedBytes: Int? { store.storedBytes }
+    var isLeasedToOther: Bool { store.isLeasedToOther }
 
     func replace(with snapshot: [[UInt8]]) { store.replace(with: snapshot) }
     func note(_ audience: Audience) { store.note(audience) }

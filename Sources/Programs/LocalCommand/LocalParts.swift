@@ -49,9 +49,9 @@ private struct LocalGroup: SchedulerGroup {
         return [.init(service: gossip, successTerminationBehavior: .ignore), .init(service: scheduler)]
     }
 
-    func readyLine(slots: Int?) async throws -> String {
+    func readyLine(slots: Int?) async throws -> ReadyLine {
         var line = ReadyLine(addresses: try await scheduler.listening(), control: "", slots: slots)
         line.gossip = try await gossip?.listening()
-        return try line.text()
+        return line
     }
 }

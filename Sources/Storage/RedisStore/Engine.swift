@@ -77,6 +77,7 @@ final class Engine {
             self.highestEpoch = max(self.highestEpoch, progress.epoch)
             // A replica lets a standby read, so reading alone does not show that the trouble has ended.
             if progress.remaining > .zero { self.note(nil, on: .data) }
+            self.mailbox.note(isLeasedToOther: progress.remaining > .zero)
             self.mailbox.post(progress.events)
             guard progress.isAtEnd else { return self.follow() }
             let now = MonotonicClock.now

@@ -37,6 +37,7 @@ final class Mailbox: Sendable {
         /// From when `leads` is taken until `deposed` is taken.
         var schedulerLeads = false
         var hasFailed = false
+        var isLeasedToOther = false
         /// When the scheduler was woken to show that it runs, until it has called `next`.
         var probedAt: Instant?
         var audience = Audience()
@@ -124,6 +125,8 @@ final class Mailbox: Sendable {
 
     func note(_ audience: Audience) { state.withLock { $0.audience = audience } }
 
+    var isLeasedToOther: Bool { state.withLock { $0.isLeasedToOther } }
+
     /// Only a leader counts.
     var storedBytes: Int? {
         state.withLock { $0.schedulerLeads ? $0.growth.logBytes + $0.growth.snapshotBytes : nil }
@@ -138,6 +141,8 @@ final class Mailbox: Sendable {
     var isReadyToLead: Bool {
         state.withLock { $0.leaseEnd == nil && $0.unreadBytes <= Limits.redisCaughtUpBytes }
     }
+
+    func note(isLeasedToOther: Bool) { state.withLock { $0.isLeasedToOther = isLeasedToOther } }
 
     func post(_ events: [StateEvent]) {
         state.withLock { state in for event in events { post(event, in: &state) } }

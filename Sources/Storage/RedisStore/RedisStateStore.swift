@@ -17,6 +17,7 @@ package final class RedisStateStore: CommitStore {
 
     package let durability = Durability.redis
     package var lease: Interval? { settings.lease }
+    package var isLeasedToOther: Bool { mailbox?.isLeasedToOther ?? false }
     package var pollDescriptor: Int32? { mailbox?.descriptor }
 
     private let settings: RedisSettings

@@ -57,6 +57,9 @@ package protocol CommitStore: AnyObject {
     /// The size of the snapshot and the commits after it; nil if the store does not count them.
     var storedBytes: Int? { get }
 
+    /// Whether a store with a lease has last seen that another scheduler holds it.
+    var isLeasedToOther: Bool { get }
+
     /// Starts to replace all commits that were appended so far with these, which have the same meaning. A
     /// reader gets all old ones or all new ones. Later commits follow them. `written` does not count them.
     func replace(with snapshot: [[UInt8]])
@@ -71,6 +74,7 @@ package protocol CommitStore: AnyObject {
 
 extension CommitStore {
     package var storedBytes: Int? { nil }
+    package var isLeasedToOther: Bool { false }
 
     package func note(_ audience: Audience) {}
 }

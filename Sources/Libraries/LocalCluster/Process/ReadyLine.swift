@@ -14,6 +14,8 @@ package struct ReadyLine: Encodable {
     package var gossip: String?
     /// The URLs of the dashboard, if there is one.
     package var dashboard, dashboardReadOnly: String?
+    /// True if `up` waits to take over from another scheduler. The line of a leader lacks it.
+    var standby: Bool?
 
     package init(addresses: [String], control: String, slots: Int? = nil) {
         let shown = addresses.filter { !$0.hasPrefix("inproc://") }

@@ -89,13 +89,13 @@ struct SchedulerProcess: SchedulerGroup {
     }
 
     /// Waits until all parts serve.
-    func readyLine(slots: Int?) async throws -> String {
+    func readyLine(slots: Int?) async throws -> ReadyLine {
         let addresses = try await scheduler.listening()
         await engines?.open(at: addresses)
         if checksEngines { try await engines?.check(isEmbedded: isEmbedded) }
         var line = ReadyLine(addresses: addresses, control: try await control.listening(), slots: slots)
         try await dashboard?.announce(in: &line)
         line.gossip = try await gossip?.listening()
-        return try line.text()
+        return line
     }
 }

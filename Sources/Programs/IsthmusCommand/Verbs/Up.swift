@@ -7,8 +7,8 @@ struct Up: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Run a scheduler and a worker on this machine.",
         discussion: """
-            Prints one line of JSON on standard output when it serves; logs go to standard error. The first \
-            SIGTERM or SIGINT lets running tasks end, the second stops at once.
+            Prints one line of JSON on standard output when it serves or has become a standby; logs go to \
+            standard error. The first SIGTERM or SIGINT lets running tasks end, the second stops at once.
             """)
 
     @OptionGroup(title: "Scheduler") var scheduler: SchedulerOptions

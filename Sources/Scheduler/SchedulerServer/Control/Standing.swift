@@ -1,4 +1,13 @@
+import Posix
+import StateStore
 import TaskModel
+
+extension Limits {
+    /// A scheduler counts as a standby when another one has kept the lead for a lease and this long. So one
+    /// that replaces a process that was just stopped or killed does not.
+    static let standbyGrace = Interval.seconds(2)
+    static let roleCheckInterval = Interval.milliseconds(20)
+}
 
 /// What gossip needs to know of a scheduler.
 package struct Standing: Sendable {
@@ -9,6 +18,24 @@ package struct Standing: Sendable {
 }
 
 extension SchedulerControl {
+    /// Whether another scheduler leads.
+    /// - Parameter waits: whether to wait until that is clear, or until this one leads.
+    package func isStandby(waits: Bool) async throws -> Bool {
+        var clearAt: Instant?
+        while true {
+            do throws(ControlError) {
+                let role = try await askAnyRole { .success(Role($0)) }
+                if role.leads || !waits { return role.follows }
+                let now = MonotonicClock.now
+                clearAt = role.follows ? clearAt ?? now + role.lease + Limits.standbyGrace : nil
+                if let clearAt, now >= clearAt { return true }
+            } catch {
+                guard error == .busy else { throw error }
+            }
+            try await Task.sleep(for: .nanoseconds(Limits.roleCheckInterval.nanoseconds))
+        }
+    }
+
     package func standing(of processTokens: Set<UInt64>) async throws(ControlError) -> Standing {
         try await askAnyRole { desk in
             var standing = Standing(
@@ -21,5 +48,20 @@ extension SchedulerControl {
             }
             return .success(standing)
         }
+    }
+}
+
+/// A scheduler neither leads nor follows while it reads its state, or cannot reach Redis.
+private struct Role: Sendable {
+    let leads: Bool
+    let follows: Bool
+    let lease: Interval
+
+    init(_ desk: ControlDesk) {
+        let store = desk.tables.state.store
+        leads = desk.leadership.isLeader
+        // A journal reports the lock of another process as its trouble.
+        follows = !leads && (store.lease == nil ? desk.leadership.trouble != nil : store.isLeasedToOther)
+        lease = store.lease ?? .zero
     }
 }
