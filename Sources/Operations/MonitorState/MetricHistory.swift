@@ -24,6 +24,8 @@ package struct HistoryReport: Codable, Sendable {
     package let startUs: Microseconds
     package let stepUs: Microseconds
     package let curves: [Curve]
+    /// The metrics that lack values of this time, because there was no room for all their curves.
+    package let incomplete: [String]
 }
 
 package struct MetricHistory {
@@ -40,6 +42,8 @@ package struct MetricHistory {
 
     private var curves: [String: [CurveKey: [Ring]]] = [:]
     private var curveCount = 0
+    /// The time of the latest value that was not kept, by the metric and the names of its labels.
+    private var losses: [String: [Set<String>: Microseconds]] = [:]
     private var previous: [MetricKey: MetricValue] = [:]
     private var now: Microseconds
 
@@ -86,7 +90,11 @@ package struct MetricHistory {
                     values: points.map { rings[tier][$0] })
             }
         }
-        return HistoryReport(startUs: points.lowerBound * step, stepUs: step, curves: found)
+        let start = points.lowerBound * step
+        let incomplete = metrics.filter { name in
+            (losses[name] ?? [:]).contains { labels, time in time >= start && !labels.contains(label ?? "") }
+        }
+        return HistoryReport(startUs: start, stepUs: step, curves: found, incomplete: incomplete)
     }
 
     private mutating func add(_ histogram: Histogram, over seconds: Double, _ key: MetricKey) {
@@ -108,7 +116,9 @@ package struct MetricHistory {
         if curves[series.name]?[key] == nil {
             let hasRoom =
                 key.labels.isEmpty || curves[series.name]?.count ?? 0 < Limits.historyCurvesPerMetricMax
-            guard hasRoom, curveCount < Limits.historyCurvesMax else { return }
+            guard hasRoom, curveCount < Limits.historyCurvesMax else {
+                return noteLoss(of: key, in: series.name, at: now)
+            }
             curveCount += 1
         }
         let now = now
@@ -118,14 +128,25 @@ package struct MetricHistory {
         record(in: &curves[series.name, default: [:]][key, default: Self.steps.map { _ in Ring() }])
     }
 
+    private mutating func noteLoss(of curve: CurveKey, in metric: String, at time: Microseconds) {
+        let labels = Set(curve.labels.keys)
+        let latest = max(time, losses[metric]?[labels] ?? time)
+        losses[metric, default: [:]][labels] = latest
+    }
+
     /// The curves of series that have ended stay for a day, unless their room is needed.
     private mutating func forgetEndedCurves() {
+        let dayAgo = now - 24 * .hour
+        losses = losses.mapValues { $0.filter { $0.value > dayAgo } }.filter { !$0.value.isEmpty }
         for (name, family) in curves {
             let isFull =
                 family.count >= Limits.historyCurvesPerMetricMax || curveCount >= Limits.historyCurvesMax
             let kept = family.filter { key, rings in
                 key.labels.isEmpty || previous[MetricKey(name, key.labels)] != nil
                     || !isFull && now - rings[0].latest * Self.steps[0] < 24 * .hour
+            }
+            for (key, rings) in family where kept[key] == nil {
+                noteLoss(of: key, in: name, at: rings[0].latest * Self.steps[0])
             }
             curveCount -= family.count - kept.count
             curves[name] = kept.isEmpty ? nil : kept

@@ -50,7 +50,7 @@ function menu({ panels, panel: current, data: { overview } }) {
     );
 }
 
-function notices({ failure, problems, data: { overview } }) {
+function notices({ failure, problems, data: { overview, history } }) {
     if (failure) {
         const why = failure.status ? failure.message : "What you see is out of date";
         return notice("bad", "The connection is lost", `${why}. Trying again…`);
@@ -60,6 +60,12 @@ function notices({ failure, problems, data: { overview } }) {
         notice("info", "This scheduler is a standby", "Tasks and workers are on the leader's dashboard."),
         overview?.is_stopping && notice("warn", "The scheduler is stopping", "It takes no new tasks."),
         overview?.state_trouble && notice("bad", "The state store does not work", overview.state_trouble),
+        history?.incomplete.length > 0 && notice(
+            "warn",
+            "Some charts lack series, so their sums and their highest lines may be wrong",
+            `The history has no room for all series of ${history.incomplete.join(", ")}. ` +
+                "Alerts and /metrics do not depend on the history.",
+        ),
         [...new Set(Object.values(problems))].map((problem) =>
             problem && notice("warn", "Not available", problem)
         ),

@@ -1,5 +1,6 @@
 import MetricStore
 import MonitorState
+import SettingsFile
 import TaskModel
 import TestTraits
 import Testing
@@ -46,6 +47,34 @@ import Testing
         let curves = history.report(of: ["cpu"], over: .minute).curves
         #expect(curves.count <= Limits.historyCurvesPerMetricMax)
         #expect(curves.contains { $0.labels == ["worker": "400"] })
+        #expect(history.report(of: ["cpu"], over: 24 * .hour).incomplete == ["cpu"])
+    }
+
+    @Test func aReportNamesTheMetricsThatLackCurvesInItsTime() {
+        var history = MetricHistory(now: 0)
+        let many = (0...Limits.historyCurvesPerMetricMax).map {
+            Metric("rows", ["table": "\($0)"], .gauge(1))
+        }
+        let few = [Metric("depth", [:], .gauge(1))]
+        history.add(many + few, at: .second)
+        #expect(history.report(of: ["rows", "depth"], over: .minute).incomplete == ["rows"])
+        #expect(history.report(of: ["rows"], over: .minute, without: "table").incomplete.isEmpty)
+        history.add(many.dropLast() + few, at: 5 * .minute)
+        #expect(history.report(of: ["rows"], over: .minute).incomplete.isEmpty)
+        #expect(history.report(of: ["rows"], over: .hour).incomplete == ["rows"])
+    }
+
+    @Test func aMetricBeyondTheRoomOfTheHistoryIsNamedAndItsAlertFires() throws {
+        let rule = "group_wait = 0\n[[rule]]\nname = 'mine'\nmetric = 'last'\nwhen = 'value > 0'"
+        var engine = AlertEngine(
+            try AlertSettings(SettingsTable(text: rule, name: "alerts.toml")), cluster: "lab")
+        var history = MetricHistory(now: 0)
+        let others = (0..<Limits.historyCurvesMax).map { Metric("m\($0)", [:], .gauge(1)) }
+        let all = others + [Metric("last", [:], .gauge(1))]
+        history.add(all, at: .second)
+        let report = history.report(of: ["last"], over: .minute)
+        #expect(report.curves.isEmpty && report.incomplete == ["last"])
+        #expect(engine.judge(all, now: .second).map(\.rule) == ["mine"])
     }
 
     @Test func quantilesStayWithinTheValues() {
