@@ -13,8 +13,8 @@ extension Call {
         "events": ["list", "get", "wait", "add", "set"],
         "executors": ["restart"],
         "jobs": [
-            "list", "list_page", "list_functions", "list_memory", "status", "show", "cancel", "cancel_many",
-            "retry", "delete", "pause", "resume",
+            "list", "list_page", "list_functions", "list_totals", "list_counts", "list_memory", "status",
+            "show", "cancel", "cancel_many", "retry", "run_now", "delete", "pause", "resume",
         ],
         "locks": ["list", "acquire", "release"],
         "nodes": ["list"],

@@ -2,10 +2,18 @@ import Services
 import TaskModel
 import Wire
 
-/// One call that a client has enqueued.
+/// One call that a client has enqueued. It has a task only for the time of one attempt.
 final class EnqueuedJob: Waiting {
     enum State: String, CaseIterable {
         case scheduled, waiting, running, succeeded, failed, cancelled
+    }
+
+    /// Why it does not get a task before it is due. The numbers are stored.
+    enum Wait: Int64 {
+        case notAtAll = 0
+        /// It was enqueued for later, or has snoozed.
+        case delay = 1
+        case backoff = 2
     }
 
     struct Progress: Equatable {
@@ -29,6 +37,42 @@ final class EnqueuedJob: Waiting {
         var period: Microseconds = 0
     }
 
+    /// What its client has asked for, besides the options of its tasks.
+    struct Rules {
+        var keptFor = Limits.jobKeptDefault
+        var keptAfterFailure = Limits.failedJobKeptDefault
+        var keyHeldFor: Microseconds = 0
+        var rate = RateRule()
+        /// It gets a task only while fewer than `limitCount` jobs with this limit have one. Empty for none.
+        var limit = ""
+        var limitCount: Int64 = 0
+    }
+
+    /// What its attempts have used up.
+    struct Past: Equatable {
+        /// The latest attempt that is known to have started. Its next task goes on with the next number.
+        var attempt: Int64 = 0
+        var snoozes: Int64 = 0
+        /// Nil while it has all its retries.
+        var retriesLeft: Int64?
+        /// How often it was lost with its executor, with a worker that died, and with one that left.
+        var crashes: Int64 = 0
+        var deaths: Int64 = 0
+        var absences: Int64 = 0
+
+        /// For new work, whose attempts go on counting.
+        var forgiven: Past { Past(attempt: attempt, snoozes: snoozes) }
+    }
+
+    /// Its unfinished task.
+    struct Run {
+        var hasStarted = false
+        /// Whether the task was cancelled, unless it has begun, so that the job gets another one.
+        var isRecalled = false
+        /// When the job is due again because its arguments were replaced meanwhile; nil if they were not.
+        var nextDue: Microseconds?
+    }
+
     /// Its place among the jobs that may be dropped for room. The job itself is on the agenda until then.
     final class Finished: Waiting {
         unowned let job: EnqueuedJob
@@ -45,98 +89,101 @@ final class EnqueuedJob: Waiting {
     var function: String
     var path: String
     let enqueued: Microseconds
+    let rules: Rules
     var due: Microseconds
-    let keptFor: (usually: Microseconds, afterFailure: Microseconds)
     /// The session that has enqueued or retried it; 0 if that is not known.
-    var client: Int64 = 0
+    var client: Int64
     /// Both are nil once it can no longer run: after its success, or its end in an earlier release.
     var definition: JobDefinition?
     var arguments: EncodedValue?
-    var rateRule = RateRule()
     /// Nil once it has ended.
     var rate: JobRate?
 
+    /// That of its run, or the last one if it has ended.
     var task: TaskID?
-    /// The latest attempt that is known to have started. A further task goes on with the next number.
-    var attempt: Int64 = 0
-    /// Whether an attempt of its present task has started.
-    var isRunning = false
-    /// Nil while it has all its retries.
-    var retriesLeft: Int64?
+    var run: Run?
+    var past = Past()
     /// Of the latest attempts, the oldest first.
     private(set) var errors: [AttemptError] = []
     private var errorBytes = 0
     var progress = Progress()
-    var isCancelled = false
-    /// Whether its function may have been called since it was enqueued or retried.
-    var hasBegun = false
 
     var end: (state: State, time: Microseconds)?
+    /// Why it has failed, or why it is retried.
     var error = ""
     /// The `record` and the `output` of its `KeptOutcome`.
     var outcome: [EncodedValue] = []
     var output: [EncodedValue] = []
     var finished: Finished?
+
+    var wait: Wait
+    var isCancelled = false
+    /// Whether its function may have been called since it was enqueued or retried.
+    var hasBegun = false
     /// The state in which `JobAccounts` has counted it.
     var counted = State.waiting
     var isGone = false
+    /// Whether it counts among the `turns` of its rate, and among the holders of its limit.
+    var hasTurn = false
+    var hasPlace = false
 
     // The rest exists only at the leader.
 
+    /// Whether the starter has seen that its time has come.
+    var isDue = false
+    /// Whether its task was cancelled unless it has begun, by a request for many jobs.
+    var isUnwanted = false
     /// Whether it waits for a duration and not for a time, and how far the clock was set back meanwhile.
     var hasDelay = false
     var clockSteps: Microseconds = 0
-    /// Whether the starter has seen that its time has come.
-    var isDue = false
-    /// Whether it counts among the `turns` of its rate.
-    var hasTurn = false
     /// Its place in the line of its definition; see `ReadyJobs`.
     var rank: Int64?
-    /// Whether an earlier leader has made its task.
-    var isRestored = false
-    /// Whether its task was cancelled unless it has begun, by a request for many jobs.
-    var isUnwanted = false
 
-    /// Reads the change `job`, except its first number. Returns the name of the definition in `named`.
-    init(_ id: String, version: Int64, reading reader: inout ChangeReader, named: inout String)
-        throws(WireError)
-    {
-        let number = try reader.number()
-        (enqueued, due) = (try reader.number(), try reader.number())
-        let usually = try reader.number()
-        (rateRule.count, rateRule.period) = (try reader.number(), try reader.number())
-        (key, function) = (try reader.text(), try reader.text())
-        (named, rateRule.name) = (try reader.text(), try reader.text())
-        if version == 1 {
-            // That version has stored its default as if it had been asked for.
-            keptFor = (usually, usually == Limits.jobKeptDefault ? Limits.failedJobKeptDefault : usually)
-            path = function
-        } else {
-            keptFor = (usually, try reader.number())
-            (client, path) = (try reader.number(), try reader.text())
-        }
-        (self.id, arguments) = (id, reader.values.first)
-        super.init(number: number)
+    init(_ new: JobChange.NewJob, definition: JobDefinition?) {
+        id = new.id
+        key = new.key
+        // Restored jobs would each have their own copy of equal texts.
+        function = definition?.template.function ?? new.function
+        path = definition?.path ?? new.path
+        enqueued = new.enqueued
+        rules = new.rules
+        due = new.due
+        wait = new.due > new.enqueued ? .delay : .notAtAll
+        client = new.client
+        arguments = new.arguments
+        self.definition = definition
+        super.init(number: new.number)
     }
 
     var bytes: Int {
-        let texts = id.utf8.count + key.utf8.count + path.utf8.count + error.utf8.count
-        return Limits.serviceRowBytes + texts + progress.message.utf8.count + errorBytes
+        let names = id.utf8.count + key.utf8.count + path.utf8.count + rules.limit.utf8.count
+        return Limits.serviceRowBytes + names + error.utf8.count + progress.message.utf8.count + errorBytes
             + (arguments?.bytes.count ?? 0) + outcome.byteCount + output.byteCount
     }
 
     /// A job without a delay does not wait for a clock that was set back.
-    var notBefore: Microseconds { due > enqueued && !isDue ? due - clockSteps : 0 }
+    var notBefore: Microseconds { wait == .notAtAll || isDue ? 0 : due - clockSteps }
 
-    /// A large value is read in several calls, also if its job is not to be kept.
+    var isRunning: Bool { run?.hasStarted == true }
+
+    /// Whether it lacks what its limit or its rate has to give it.
+    var needsPlace: Bool { !rules.limit.isEmpty && !hasPlace }
+    var needsTurn: Bool { rate != nil && !hasTurn }
+
+    /// A large value is read in several calls, also if its job is not to be kept. And whoever is given its id
+    /// for its key has to find it.
     var expiry: Microseconds {
+        guard let end else { return .max }
         let least = outcome.byteCount > Limits.serviceValueBytesMax ? Limits.largeOutcomeKeptMin : 0
-        return (end?.time ?? 0) + max(end?.state == .failed ? keptFor.afterFailure : keptFor.usually, least)
+        let asked = end.state == .failed ? rules.keptAfterFailure : rules.keptFor
+        return end.time + max(asked, least, end.state == .cancelled ? 0 : rules.keyHeldFor)
     }
 
+    /// A job in backoff is not `scheduled`: released programs rely on that state to mean a delay.
     func state(at now: Microseconds) -> State {
         if let end { return end.state }
-        return isRunning ? .running : task == nil && now < notBefore ? .scheduled : .waiting
+        if isRunning { return .running }
+        return run == nil && wait == .delay && now < notBefore ? .scheduled : .waiting
     }
 
     func note(_ error: AttemptError) {
@@ -146,9 +193,12 @@ final class EnqueuedJob: Waiting {
     }
 
     /// Empty if only time has to pass.
-    private var whyWaiting: String {
+    private func whyWaiting(at now: Microseconds) -> String {
+        let retried = wait == .backoff ? "attempt \(past.attempt) has failed, and is retried: \(error)" : ""
+        if now < notBefore { return retried }
         if let trouble = definition?.trouble { return trouble }
-        guard let rate, !hasTurn, rate.nextTurn == .max else { return "" }
+        if needsPlace { return "all places of the limit \(rules.limit) are taken" }
+        guard let rate, !hasTurn, rate.nextTurn == .max else { return retried }
         return "all turns of the rate \(rate.name) are taken by jobs that have not started yet"
     }
 
@@ -157,13 +207,16 @@ final class EnqueuedJob: Waiting {
         func text(_ text: String) -> NeutralValue { text.isEmpty ? .null : .string(text) }
         func count(_ count: Int64) -> NeutralValue { count < 0 ? .null : .int(count) }
         let state = state(at: now)
-        let why = state != .waiting ? error : isPaused ? "the jobs of \(path) are paused" : whyWaiting
+        let why =
+            state != .waiting ? error : isPaused ? "the jobs of \(path) are paused" : whyWaiting(at: now)
         let fields: KeyValuePairs<String, NeutralValue> = [
             "id": .string(id), "state": .string(state.rawValue), "function": .string(function),
             "key": text(key), "enqueued": .int(enqueued), "due": .int(due), "ended": count(end?.time ?? -1),
-            "task": text(task?.description ?? ""), "attempt": .int(attempt), "done": count(progress.done),
-            "total": count(progress.total), "message": .string(progress.message), "error": text(why),
-            "number": .int(number), "path": .string(path),
+            "task": text(task?.description ?? ""), "attempt": .int(past.attempt),
+            "done": count(progress.done), "total": count(progress.total),
+            "message": .string(progress.message),
+            "error": text(why), "number": .int(number), "path": .string(path), "snoozes": .int(past.snoozes),
+            "limit": text(rules.limit), "idempotent": .bool(definition?.isIdempotent ?? true),
         ]
         return .map(fields.map { NeutralPair(.string($0), $1) } + more)
     }

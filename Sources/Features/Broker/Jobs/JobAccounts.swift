@@ -14,6 +14,7 @@ struct JobAccounts {
 
     /// By the paths of the functions.
     private(set) var tallies: [String: Tally] = [:]
+    private(set) var totals: [EnqueuedJob.State: Int] = [:]
     private(set) var bytes = 0
     /// Of the jobs that have ended. The second is for the failed ones among them, and for the definitions
     /// that only such jobs use.
@@ -42,12 +43,17 @@ struct JobAccounts {
         }
         let tally = tallies[job.path] ?? Tally(job.function)
         tally.counts[job.counted, default: 0] += sign
+        totals[job.counted, default: 0] += sign
         tally.total += sign
         if tally.total == 0 { tallies[job.path] = nil }
         if tally.total == 1 { tallies[job.path] = tally }
         guard let definition = job.definition else { return }
         let before = Self.finishedBytes(of: definition)
         definition.users += sign
+        if job.run != nil {
+            definition.runs += sign
+            definition.runBytes += sign * (job.arguments?.bytes.count ?? 0)
+        }
         if job.end != nil { definition.finishedUsers += sign }
         let growth = Self.finishedBytes(of: definition) - before
         (finishedBytes, failedBytes) = (finishedBytes + growth, failedBytes + growth)

@@ -1,9 +1,27 @@
-// The verbs that retry, cancel, delete or update one job or many. A call does a bounded part of the work, and
-// says where the next one goes on. So other tasks are served in between, and no job is looked at twice.
+// The verbs that retry, cancel, delete, update or hasten one job or many. A call does a bounded part of the
+// work, and says where the next one goes on. So other tasks are served in between, and no job is looked at
+// twice.
 
 import Services
 import TaskModel
 import Wire
+
+/// The verbs that do the same to one job or to all that pass a filter.
+enum JobAction: String {
+    case retry, delete, update
+    case cancel = "cancel_many"
+    case runNow = "run_now"
+
+    /// Besides those of the filter.
+    fileprivate var argumentNames: [String] {
+        switch self {
+        case .retry: ["after", "until", "force"]
+        case .update: ["after", "until", "definition"]
+        case .cancel: ["after", "until", "running"]
+        case .delete, .runNow: ["after", "until"]
+        }
+    }
+}
 
 extension Jobs {
     /// In the place of an id, it stands for all jobs that pass the filter.
@@ -14,7 +32,7 @@ extension Jobs {
         -> Bool
     {
         guard call.name == Self.many else { return false }
-        for name in ["function", "error"] where try arguments.text(name) == "" {
+        for name in JobFilter.textNames where try arguments.text(name) == "" {
             throw ServiceFailure(.invalid, "the filter `\(name)` is empty; give a text, or leave it out")
         }
         // Asking for no arguments throws exactly if the call has some.
@@ -22,7 +40,7 @@ extension Jobs {
         guard isBare, call.caller.kind != .guest else { return true }
         // Clients of 0.4.0 send a bare call for a job whose id is "*". Their `delete` of all jobs is the same
         // request, so that one has to go on working.
-        guard call.verb == "delete" else { return false }
+        guard JobAction(rawValue: call.verb) == .delete else { return false }
         host.warn(
             "deletion of all jobs",
             "all finished jobs are deleted for a client of version 0.4.0, which also asks for that when it "
@@ -37,9 +55,8 @@ extension Jobs {
         case skipped(why: String)
     }
 
-    func change(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        let own = ["cancel_many": ["running"], "update": ["definition"], "retry": ["force"]][call.verb] ?? []
-        let arguments = try call.arguments(among: JobFilter.argumentNames + ["after", "until"] + own)
+    func change(_ call: Call, by action: JobAction, _ host: ServiceHost) throws(ServiceFailure) {
+        let arguments = try call.arguments(among: JobFilter.argumentNames + action.argumentNames)
         let filter = try JobFilter(arguments, now: host.now)
         let isOne = try !isForMany(call, arguments, host)
         let stops = try arguments.flag("running") ?? true
@@ -47,7 +64,7 @@ extension Jobs {
         // Jobs that are enqueued meanwhile are left alone.
         let until = try arguments.number("until", in: 0...Int64.max - 1) ?? state.lastNumber
         var (rest, code) = (ArraySlice<EnqueuedJob>(), JobDefinition?.none)
-        if call.verb == "update" {
+        if action == .update {
             code = state.definitions[try arguments.text("definition") ?? ""]
             guard code != nil else { return host.answer(call, .bool(false)) }
         }
@@ -62,22 +79,25 @@ extension Jobs {
         let (page, total) = (Array(rest.prefix(Limits.scannedJobsMax)), rest.count)
         rest = []
         var (changed, seen, skipped) = (0, 0, [String: Int]())
-        for job in page where changed < Limits.changedJobsMax {
+        var budget = ScanBudget()
+        for job in page {
+            if budget.isSpent { break }
             seen += 1
-            guard filter.matches(job) else { continue }
-            let verdict =
-                if let code {
-                    isOne || filter.function != nil || job.path == code.path
-                        ? update(job, to: code, isNamed: isOne, host) : Verdict.passed
-                } else if call.verb == "retry" {
-                    retry(
-                        job, evenIfCancelled: isOne || filter.state != nil, isForced: isForced, for: call,
-                        host)
-                } else if call.verb == "delete" {
-                    delete(job, host)
-                } else {
-                    cancelAmongMany(job, evenIfBegun: stops, host)
-                }
+            guard filter.matches(job, &budget) else { continue }
+            // `update` searches the arguments.
+            budget.spend(ScanBudget.row + (code == nil ? 0 : 2 * (job.arguments?.bytes.count ?? 0)))
+            var verdict = Verdict.passed
+            switch action {
+            case .retry:
+                let isNamed = isOne || filter.state != nil
+                verdict = retry(job, evenIfCancelled: isNamed, isForced: isForced, for: call, host)
+            case .delete: verdict = delete(job, host)
+            case .cancel: verdict = cancelAmongMany(job, evenIfBegun: stops, host)
+            case .runNow: verdict = runNow(job, host)
+            case .update:
+                guard let code, isOne || filter.function != nil || job.path == code.path else { break }
+                verdict = update(job, to: code, isNamed: isOne, host)
+            }
             if case .changed = verdict { changed += 1 }
             if case .skipped(let why) = verdict { skipped[why, default: 0] += 1 }
         }
@@ -106,7 +126,7 @@ extension Jobs {
         guard host.hasRoom(for: arguments.bytes.count + Limits.serviceRowBytes) else {
             return .skipped(why: "unfinished work fills --broker-memory; try again when it is done")
         }
-        host.record(Change("retry", job.id, [host.now, call.id.session.number]), of: self)
+        record(.retry(at: host.now, client: call.id.session.number), of: job, host)
         return .changed
     }
 
@@ -116,7 +136,14 @@ extension Jobs {
 
     private func delete(_ job: EnqueuedJob, _ host: ServiceHost) -> Verdict {
         guard job.end != nil else { return .skipped(why: "it has not ended; cancel it first") }
-        host.record(Change("expire", job.id), of: self)
+        if state.heldKeys[job.key]?.job == job.id { record(.unhold(key: job.key), host) }
+        record(.expire(job: job.id), host)
+        return .changed
+    }
+
+    private func runNow(_ job: EnqueuedJob, _ host: ServiceHost) -> Verdict {
+        guard job.end == nil, job.run == nil, host.now < job.notBefore else { return .passed }
+        record(.wait(.notAtAll, until: host.now, job.past), of: job, host)
         return .changed
     }
 
@@ -128,15 +155,12 @@ extension Jobs {
         return .changed
     }
 
-    /// The job keeps its arguments and options.
+    /// The job keeps its arguments and options. An attempt that has begun goes on with the old code.
     private func update(_ job: EnqueuedJob, to code: JobDefinition, isNamed: Bool, _ host: ServiceHost)
         -> Verdict
     {
         guard job.end?.state != .succeeded else { return .passed }
         guard let old = job.definition?.template else { return .skipped(why: Self.lackOfArguments) }
-        guard job.end != nil || job.task == nil else {
-            return .skipped(why: "it runs, or its task waits for a slot")
-        }
         if let why = Self.whyNot(give: code.template, to: job, insteadOf: old, isNamed: isNamed) {
             return .skipped(why: why)
         }
@@ -148,15 +172,16 @@ extension Jobs {
             guard host.hasRoom(for: code.template.bytes + old.options.count) else {
                 return .skipped(why: "unfinished work fills --broker-memory; try again when it is done")
             }
-            host.record(Change(defining: name, as: code.template.copy(options: old.options)), of: self)
+            record(.define(name, code.template.copy(options: old.options)), host)
         }
-        host.record(Change("update", job.id, texts: [name]), of: self)
+        record(.update(definition: name), of: job, host)
+        recall(job, host)
         return .changed
     }
 
     /// The modules that make the classes and functions which a pickle has by value.
     private static let makersOfCode = ["isthmus_bridge.classes", "isthmus_bridge.namespaces"].map {
-        Array($0.utf8)
+        TextSearch($0)
     }
 
     private static func whyNot(give new: Job, to job: EnqueuedJob, insteadOf old: Job, isNamed: Bool)
@@ -167,7 +192,7 @@ extension Jobs {
             return "it has files, packages or variables of its client, and this client sends none"
         }
         if let arguments = job.arguments, arguments.codec == .pickle,
-            makersOfCode.contains(where: { arguments.bytes.firstRange(of: $0) != nil })
+            makersOfCode.contains(where: { $0.occurs(in: arguments.bytes.span) })
         {
             return "its arguments contain a class or function of the old script; enqueue them anew"
         }
@@ -182,17 +207,23 @@ extension Jobs {
     }
 
     /// Answers whether that has changed anything.
-    func pause(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+    func setPaused(_ isPaused: Bool, _ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         _ = try call.arguments()
-        let isChange = state.paused.contains(call.name) != (call.verb == "pause")
-        if call.verb == "pause" {
+        let isChange = state.paused.contains(call.name) != isPaused
+        if isPaused {
             try host.checkRoom(for: Limits.serviceRowBytes)
+            let queued = state.tasks.values.filter {
+                JobFilter.names(of: $0.function, at: $0.path).contains(call.name)
+            }
+            // The latest first, or the slot of each would go to the next.
+            for job in queued.sorted(by: { $0.number > $1.number }) { recall(job, host) }
         } else if !isChange,
             let other = JobFilter.names(of: call.name, at: call.name).first(where: state.paused.contains)
                 ?? state.paused.sorted().first(where: { $0.hasSuffix(":" + call.name) })
         {
             throw ServiceFailure(.invalid, "these jobs are paused under the name \(other); resume that")
         }
-        host.finish(call, .bool(isChange), recording: isChange ? Change(call.verb, call.name) : nil)
+        let change: JobChange = isPaused ? .pause(call.name) : .resume(call.name)
+        host.finish(call, .bool(isChange), recording: isChange ? change.stored : nil)
     }
 }

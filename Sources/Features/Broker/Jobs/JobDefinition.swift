@@ -2,18 +2,17 @@ import Services
 import TaskModel
 import Wire
 
-/// A function with its options and code, which jobs share. It has sessions only while it has tasks, so any
-/// number of definitions can wait.
+/// A function with its options and code, which jobs share.
 final class JobDefinition: Waiting {
     /// A digest. A Python client adds "@" and the module of the function.
     let name: String
     let template: Job
     /// The function with its module, as in "shop:invoice".
     let path: String
-    var sessions: [Job] = []
-    /// Its jobs, those of them that have ended, and the size of the arguments of those that have a task.
+    /// Its jobs, those of them that have ended, those that have a task, and the size of their arguments.
     var users = 0
     var finishedUsers = 0
+    var runs = 0
     var runBytes = 0
 
     // The rest exists only at the leader.
@@ -24,10 +23,9 @@ final class JobDefinition: Waiting {
     /// Why its last task could not be run, and when the next one is tried.
     var trouble: String?
     var pausedUntil: Microseconds = 0
-    /// The job that waits for a turn of its rate to make that try.
+    /// The job that waits for a place or a turn to make that try.
     weak var probe: EnqueuedJob?
-    /// The client whose job each session has got last.
-    private var clients: [SessionID: Int64] = [:]
+    weak var group: JobSessionPool.Group?
 
     init(_ name: String, _ template: Job) {
         (self.name, self.template) = (name, template)
@@ -38,22 +36,6 @@ final class JobDefinition: Waiting {
 
     /// Options that cannot be read were refused with the definition.
     private(set) lazy var isIdempotent = (try? template.optionFields())?["idempotent"]?.flag ?? true
-
-    var runs: Int { sessions.reduce(0) { $0 + $1.runs.count } }
-
-    /// The scheduler shares its slots among sessions, so a client does not join another one's backlog.
-    /// - Returns: nil if a session has to be opened.
-    func session(for client: Int64, slots: Int, mayOpen: Bool) -> Job? {
-        if let own = sessions.first(where: { clients[$0.session] == client }) { return own }
-        guard let least = sessions.min(by: { $0.runs.count < $1.runs.count }) else { return nil }
-        // Only tasks of one session can share an executor.
-        let canOpen = mayOpen && sessions.count < Limits.definitionSessionsMax && template.concurrency == 1
-        if canOpen, least.runs.count >= max(slots, 1) { return nil }
-        clients[least.session] = client
-        return least
-    }
-
-    func forgetClients() { clients = [:] }
 }
 
 /// A line in which clients take turns (start-time fair queueing): a job's rank follows that of its client's

@@ -11,15 +11,16 @@ extension Limits {
     static let largeOutcomeKeptMin: Microseconds = 60_000_000
     /// Twice the retries that Sidekiq makes in three weeks.
     static let attemptErrorsKeptMax = 50
-    /// So many clients with a backlog of one function share the slots. Each session has a copy of its code.
-    static let definitionSessionsMax = 8
-    /// The jobs that one call looks at and changes. Each takes a few milliseconds.
-    static let scannedJobsMax = 20_000
-    static let changedJobsMax = 1_000
-    /// How long a definition keeps its session after its last task. Executors keep its code meanwhile.
+    /// So many backlogs of one client, and of all clients with the same code, share the slots. Further ones
+    /// join the shortest, because each session has a copy of the code.
+    static let clientSessionsMax = 8
+    static let groupSessionsMax = 64
+    /// The jobs that one call for many jobs looks at. A `ScanBudget` does not last for more.
+    static let scannedJobsMax = 4_096
+    /// How long a session and a definition stay after their last task. Executors keep the code meanwhile.
     static let definitionIdleTime: Microseconds = 60_000_000
-    /// The unfinished tasks of one definition; more on a cluster with so many slots that it needs them.
-    static let definitionRunsMax = 10_000
+    /// More than any cluster has slots.
+    static let limitCountMax: Int64 = 1_000_000
     /// A rate remembers the time of so many starts.
     static let rateCountMax: Int64 = 1_000_000
     /// A million jobs that are due at once must not keep the scheduler from its peers.
@@ -27,4 +28,8 @@ extension Limits {
     /// With the longest texts, so many rows fit into one reply.
     static let listedJobsMax: Int64 = 1_000
     static let progressMessageBytesMax = 1_000
+
+    /// The unfinished tasks of one definition, and of one session. A few for each slot would not do, because
+    /// jobs may wait for each other.
+    static func jobTasksMax(slots: Int) -> Int { min(max(10_000, servedPerSlot * slots), Int(servedMax)) }
 }

@@ -4,39 +4,9 @@ import Services
 import TaskModel
 import Wire
 
-/// The jobs that a call means.
-struct JobFilter {
-    static let argumentNames = ["state", "function", "since", "within_us", "error"]
-
-    let state: EnqueuedJob.State?
-    let function: String?
-    private let since: Microseconds
-    private let error: [UInt8]
-    private let now: Microseconds
-
-    init(_ arguments: Arguments, now: Microseconds) throws(ServiceFailure) {
-        state = try arguments.choice("state", of: EnqueuedJob.State.self)
-        function = try arguments.text("function")
-        let within = try arguments.number("within_us", in: 0...Limits.messageDelayMax)
-        since = max(try arguments.number("since") ?? .min, within.map { now - $0 } ?? .min)
-        (error, self.now) = (Array((try arguments.text("error") ?? "").utf8), now)
-    }
-
-    /// A function has the name that its client has given it, and that name with and without its module.
-    static func names(of function: String, at path: String) -> [String] {
-        [path, function] + (path.lastIndex(of: ":").map { [String(path[$0...].dropFirst())] } ?? [])
-    }
-
-    func matches(_ job: EnqueuedJob) -> Bool {
-        guard !job.isGone, state == nil || job.state(at: now) == state, job.end?.time ?? job.enqueued >= since
-        else { return false }
-        if let function, function != job.path,
-            !Self.names(of: job.function, at: job.path).contains(function)
-        {
-            return false
-        }
-        return error.isEmpty || Array(job.error.utf8).firstRange(of: error) != nil
-    }
+extension Limits {
+    /// The jobs that one page looks at, so that its answer comes within a second.
+    static let pagedJobsMax = 20_000
 }
 
 extension Jobs {
@@ -49,30 +19,21 @@ extension Jobs {
         let arguments = try call.arguments(among: JobFilter.argumentNames + ["limit", "before"])
         let filter = try JobFilter(arguments, now: host.now)
         let limit = Int(try arguments.number("limit", in: 1...Limits.listedJobsMax) ?? Limits.listedJobsMax)
-        let all = state.index.jobs(before: try arguments.number("before") ?? .max)
-        var (rows, seen) = ([NeutralValue](), 0)
-        for job in all.suffix(isPage ? Limits.scannedJobsMax : .max).reversed() {
-            if rows.count == limit { break }
-            seen += 1
-            if filter.matches(job) { rows.append(describe(job, host)) }
+        let before = try arguments.number("before") ?? .max
+        var rows: [NeutralValue] = []
+        var scan = JobScans.Scan(call: call, filter: filter, before: before) {
+            [unowned self, unowned host] job, budget in
+            budget.spend(ScanBudget.row)
+            let group: NeutralValue =
+                job.error.isEmpty ? .null : .string(ErrorGroup(of: job.error, &budget).name)
+            rows.append(describe(job, host, adding: [NeutralPair(.string("error_group"), group)]))
+            return rows.count < limit
+        } finish: { [unowned host] next in
+            let page = NeutralValue(pairs: ["jobs": .array(rows), "next": next.map { .int($0) } ?? .null])
+            host.answer(call, isPage ? page : .array(rows))
         }
-        let next: NeutralValue = seen < all.count ? .int(all[all.endIndex - seen].number) : .null
-        host.answer(call, isPage ? NeutralValue(pairs: ["jobs": .array(rows), "next": next]) : .array(rows))
-    }
-
-    /// A row for each function that has jobs, and for each paused name that has none.
-    func listFunctions(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        let tallies = state.accounts.tallies
-        let known = Set(
-            state.paused.isEmpty ? [] : tallies.flatMap { JobFilter.names(of: $1.function, at: $0) })
-        try host.list(call, names: Array(tallies.keys) + state.paused.subtracting(known)) { path in
-            let tally = tallies[path] ?? JobAccounts.Tally(path)
-            let counts = EnqueuedJob.State.allCases.map {
-                NeutralPair(.string($0.rawValue), NeutralValue(tally.counts[$0] ?? 0))
-            }
-            let paused = NeutralPair(.string("paused"), .bool(state.isPaused(tally.function, at: path)))
-            return .map([NeutralPair(.string("name"), .string(path)), paused] + counts)
-        }
+        if isPage { scan.looksLeft = Limits.pagedJobsMax }
+        scans.begin(scan, in: state, host)
     }
 
     func listMemory(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {

@@ -3,7 +3,7 @@ import Services
 import TaskModel
 import Wire
 
-/// At most `count` jobs start within any `period`. A job takes a turn before it gets a task, and the period
+/// At most `count` attempts start within any `period`. A job takes a turn before it gets a task, and the period
 /// of that turn begins only when the task starts. So jobs that waited for a slot do not start in a burst.
 final class JobRate: Waiting {
     let name: String
@@ -23,6 +23,8 @@ final class JobRate: Waiting {
         super.init(number: .max - 1)
     }
 
+    var rule: EnqueuedJob.RateRule { EnqueuedJob.RateRule(name: name, count: count, period: period) }
+
     var bytes: Int { Limits.serviceRowBytes + starts.count * MemoryLayout<Microseconds>.size }
 
     /// When the next job may take a turn.
@@ -39,10 +41,9 @@ final class JobRate: Waiting {
 
     /// The change that moves the starts back with the clock; nil if there is no need. A start in the future
     /// comes from a clock that was set back before this leader began.
-    func correction(at now: Microseconds) -> Change? {
+    func correction(at now: Microseconds) -> JobChange? {
         let step = max(exchange(&clockSteps, with: 0), (starts.last ?? now) - now)
-        return step > Limits.clockStepMin
-            ? Change("rate", name, [count, period] + starts.map { $0 - step }) : nil
+        return step > Limits.clockStepMin ? .rate(rule, starts: starts.map { $0 - step }) : nil
     }
 
     func restore(starts: some Sequence<Microseconds>) { self.starts = Deque(starts) }

@@ -3,62 +3,54 @@ import TaskModel
 import Wire
 
 extension JobState {
-    func snapshot(_ write: (Change) -> Void) {
+    func snapshot(_ write: (JobChange) -> Void) {
         for (name, definition) in definitions.sorted(by: { $0.key < $1.key }) {
-            write(Change(defining: name, as: definition.template))
-            for open in definition.sessions {
-                write(Change("open", name, [open.session.number, Int64(bitPattern: open.nextSequence)]))
-            }
+            write(.define(name, definition.template))
         }
-        for (name, rate) in rates.sorted(by: { $0.key < $1.key }) {
-            write(Change("rate", name, [rate.count, rate.period] + Array(rate.starts)))
+        for (_, rate) in rates.sorted(by: { $0.key < $1.key }) {
+            write(.rate(rate.rule, starts: Array(rate.starts)))
         }
-        for name in paused.sorted() { write(Change("pause", name)) }
-        for job in index.jobs() where !job.isGone { snapshot(job, write) }
-    }
-
-    private func snapshot(_ job: EnqueuedJob, _ write: (Change) -> Void) {
-        let (isUnfinished, rule) = (job.end == nil, job.rateRule)
-        let (definition, arguments) = (job.definition?.name ?? "", job.arguments.map { [$0] } ?? [])
-        let numbers: [Int64] = [
-            Self.version, job.number, job.enqueued, job.due, job.keptFor.usually,
-            job.rate?.count ?? rule.count,
-            job.rate?.period ?? rule.period, job.keptFor.afterFailure, job.client,
-        ]
-        let texts = [job.key, job.function, isUnfinished ? definition : "", rule.name, job.path]
-        write(Change("job", job.id, numbers, texts: texts, values: isUnfinished ? arguments : []))
-        for error in job.errors {
-            write(Change("error", job.id, [error.attempt, error.time, -1], texts: [error.text]))
+        for name in paused.sorted() { write(.pause(name)) }
+        for (key, held) in heldKeys.sorted(by: { $0.key < $1.key }) {
+            write(.hold(key: key, job: held.job, until: held.time))
         }
-        if job.hasBegun || job.attempt > 0 { write(Change(pastOf: job, hasBegun: job.hasBegun)) }
-        if let task = job.task { write(Change(running: job, as: task)) }
-        if job.isRunning { write(Change("start", job.id, [job.attempt, 0])) }
-        if job.progress.done >= 0 { write(Change(job.progress, of: job)) }
-        if job.isCancelled { write(Change("cancel", job.id)) }
-        guard let end = job.end else { return }
-        write(
-            Change(
-                "end", job.id, [end.time, Int64(job.outcome.count)], texts: [end.state.rawValue, job.error],
-                values: job.outcome + job.output))
-        if !arguments.isEmpty { write(Change("kept", job.id, texts: [definition], values: arguments)) }
+        for job in index.jobs() where !job.isGone {
+            write(.add(job.asEnqueued))
+            job.steps { write(.step(job: job.id, $0)) }
+        }
     }
 }
 
-extension Change {
-    init(defining name: String, as template: Job) {
-        self.init("define", name, [1])
-        template.append(to: &self)
+extension EnqueuedJob {
+    fileprivate var asEnqueued: JobChange.NewJob {
+        var rules = rules
+        if let rate { rules.rate = rate.rule }
+        return JobChange.NewJob(
+            id: id, number: number, key: key, function: function, path: path, enqueued: enqueued, due: due,
+            client: client, rules: rules, definition: end == nil ? definition?.name ?? "" : "",
+            arguments: end == nil ? arguments : nil)
     }
 
-    init(running job: EnqueuedJob, as task: TaskID) {
-        self.init("run", job.id, [task.session.number, Int64(bitPattern: task.sequence)])
-    }
-
-    init(_ progress: EnqueuedJob.Progress, of job: EnqueuedJob) {
-        self.init("progress", job.id, [progress.done, progress.total], texts: [progress.message])
-    }
-
-    init(pastOf job: EnqueuedJob, hasBegun: Bool) {
-        self.init("past", job.id, [job.attempt, hasBegun ? 1 : 0, job.retriesLeft ?? -1])
+    /// The steps that lead from `asEnqueued` to its present state.
+    fileprivate func steps(_ write: (JobStep) -> Void) {
+        for error in errors { write(.error(error, retriesLeft: nil)) }
+        if past != Past() || wait != (due > enqueued ? .delay : .notAtAll) {
+            write(.wait(wait, until: due, past))
+        }
+        if let task { write(.run(task)) }
+        if isRunning {
+            write(.start(attempt: past.attempt, at: 0))
+        } else if hasBegun {
+            write(.begin(at: 0))
+        }
+        if let run, run.isRecalled { write(.recall(nextDue: run.nextDue)) }
+        if progress.done >= 0 { write(.progress(progress)) }
+        if isCancelled { write(.cancel) }
+        guard let end else { return }
+        write(
+            .end(
+                JobStep.End(state: end.state, time: end.time, error: error, outcome: outcome, output: output))
+        )
+        if let definition, let arguments { write(.keep(definition: definition.name, arguments: arguments)) }
     }
 }

@@ -1,58 +1,52 @@
-// What lasts of enqueued jobs. The name of a change is that of a definition, a rate, a function or a job.
-//
-//     change     numbers
-//     define     1, a `Job`
-//     open       a session of the definition, its next sequence number
-//     close      the session; without it, the only one
-//     undefine
-//     rate       count, period, the times of its starts. In a snapshot, or after a step of the clock
-//     unrate
-//     pause, resume
-//     job        version, number, enqueued, due, kept for, its rate's count and period; texts: key, function,
-//                definition, rate; value: the arguments. In a snapshot, a finished one has no definition.
-//                Version 2 adds: kept for after a failure, the client; text: the function with its module
-//     run        session, sequence number
-//     start      attempt, the time that counts for its rate (0 in a snapshot)
-//     progress   done, total; text: the message
-//     error      attempt, time, the retries that are left (-1: as before); text: why the attempt has failed
-//     past       the latest attempt, whether it has begun, the retries that are left (-1: all)
-//     return     it waits again, for another task
-//     cancel     its task is being stopped
-//     end        time; texts: state, error; values: the outcome. With a second number, only so many values
-//                are that, the others are its output, and the job keeps its arguments and its definition
-//     kept       text: the definition of a finished job; value: its arguments. In a snapshot
-//     retry      time, the client
-//     update     text: its new definition
-//     expire
+// What lasts of enqueued jobs, and the lines in which they wait. Only a `JobChange` changes what lasts.
 
 import Services
 import TaskModel
 import Wire
 
-final class JobState {
-    static let version: Int64 = 2
+/// A key that still stands for a job that has ended. It outlasts a job that is dropped for room.
+final class HeldKey: Waiting {
+    let key: String
+    let job: String
 
+    init(_ key: String, job: String) {
+        self.key = key
+        self.job = job
+        super.init(number: .max - 2)
+    }
+
+    var bytes: Int { Limits.serviceRowBytes / 2 + key.utf8.count + job.utf8.count }
+}
+
+final class JobState {
     private(set) var jobs: [String: EnqueuedJob] = [:]
     private(set) var index = JobIndex()
     private(set) var accounts = JobAccounts()
     /// The unfinished jobs that have a key, and those that have a task.
     private(set) var keys: [String: EnqueuedJob] = [:]
     private(set) var tasks: [TaskID: EnqueuedJob] = [:]
+    /// Each is on the agenda until its time is over.
+    private(set) var heldKeys: [String: HeldKey] = [:]
     private(set) var definitions: [String: JobDefinition] = [:]
     private(set) var rates: [String: JobRate] = [:]
     /// Names of functions; see `JobFilter.names`.
     private(set) var paused: Set<String> = []
-    private(set) var sessions = 0
     private(set) var lastNumber: Int64 = 0
-    /// Of the definitions and the rates.
+    /// Of the definitions, the rates and the held keys.
     private var sharedBytes = 0
-    /// When the leader has to look at each job, rate and definition. A standby only fills it.
-    let agenda = WaitingLine()
+    /// When the leader has to look at each job, rate, key and definition. A standby only fills it.
+    let agenda: WaitingLine
+    let places: JobPlaces
     /// The jobs that have ended, in the order in which they are dropped for room.
     let finished = WaitingLine()
     /// The due jobs of paused functions, and the lines of those that have to be looked at again.
     private(set) var parked = WaitingLine()
     var resumed: [WaitingLine] = []
+
+    init() {
+        agenda = WaitingLine()
+        places = JobPlaces(agenda: agenda)
+    }
 
     var bytes: Int { accounts.bytes + sharedBytes + paused.count * Limits.serviceRowBytes }
 
@@ -60,48 +54,55 @@ final class JobState {
         !paused.isEmpty && JobFilter.names(of: function, at: path).contains(where: paused.contains)
     }
 
-    func apply(_ change: Change) throws(WireError) {
-        var reader = ChangeReader(change)
-        let version = change.kind == "define" || change.kind == "job" ? try reader.number() : 1
-        guard (1...Self.version).contains(version) else {
-            throw WireError("it has a job of the version \(version); use a newer release")
-        }
-        switch change.kind {
-        case "define":
-            guard definitions[change.name] == nil else { throw change.misfit }
-            let definition = JobDefinition(change.name, try Job(reading: &reader))
-            definitions[change.name] = definition
-            sharedBytes += definition.template.bytes
+    /// Returns false if the change does not fit the state.
+    func apply(_ change: JobChange) -> Bool {
+        switch change {
+        case .define(let name, let template):
+            let definition = JobDefinition(name, template)
+            guard definitions.updateValue(definition, forKey: name) == nil else { return false }
+            sharedBytes += template.bytes
             review(definition)
-        case "open", "close", "undefine":
-            guard let definition = definitions[change.name] else { throw change.misfit }
-            try apply(change, to: definition, &reader)
-        case "rate":
-            let rate = setRate(
-                .init(name: change.name, count: try reader.number(), period: try reader.number()))
+        case .undefine(let name):
+            guard let old = definitions.removeValue(forKey: name), old.users == 0 else { return false }
+            sharedBytes -= old.template.bytes
+            old.leaveLine()
+        case .rate(let rule, let starts):
+            let rate = setRate(rule)
             sharedBytes -= rate.bytes
-            rate.restore(starts: reader.numbers)
+            rate.restore(starts: starts)
             sharedBytes += rate.bytes
-        case "unrate":
-            guard let rate = rates.removeValue(forKey: change.name) else { throw change.misfit }
+        case .unrate(let name):
+            guard let rate = rates.removeValue(forKey: name) else { return false }
             sharedBytes -= rate.bytes
             rate.leaveLine()
-        case "pause":
-            paused.insert(change.name)
+        case .pause(let name):
+            paused.insert(name)
             for definition in definitions.sorted(by: { $0.key < $1.key }) { review(definition.value) }
-        case "resume":
-            paused.remove(change.name)
+        case .resume(let name):
+            paused.remove(name)
             resumed.append(exchange(&parked, with: WaitingLine()))
-        case "job": try add(change, version: version, &reader)
-        case "expire":
-            guard let job = jobs.removeValue(forKey: change.name), job.end != nil else { throw change.misfit }
+        case .hold(let key, let job, let end):
+            free(key)
+            let held = HeldKey(key, job: job)
+            heldKeys[key] = held
+            sharedBytes += held.bytes
+            agenda.put(held, at: end)
+        case .unhold(let key): free(key)
+        case .add(let new): return add(new)
+        case .step(let id, let step):
+            guard let job = jobs[id], step.fits(hasEnded: job.end != nil) else { return false }
+            accounts.remove(job)
+            defer { accounts.add(job) }
+            return apply(step, to: job)
+        case .expire(let id):
+            guard let job = jobs.removeValue(forKey: id), job.end != nil else { return false }
             accounts.remove(job)
             job.leaveLine()
             job.finished.take()?.leaveLine()
             review(job.definition)
             index.remove(job)
-        default: try applyToJob(change, &reader)
         }
+        return true
     }
 
     /// Puts it at the top of the agenda.
@@ -130,32 +131,19 @@ final class JobState {
         accounts.add(job)
     }
 
-    func setTurn(of job: EnqueuedJob, _ hasTurn: Bool) {
+    func takeTurn(_ job: EnqueuedJob) { setTurn(of: job, true) }
+
+    /// The job gives up what it would keep from others: its turn and its place.
+    func standAside(_ job: EnqueuedJob) {
+        setTurn(of: job, false)
+        places.leave(job)
+    }
+
+    private func setTurn(of job: EnqueuedJob, _ hasTurn: Bool) {
         guard let rate = job.rate, job.hasTurn != hasTurn else { return }
         job.hasTurn = hasTurn
         rate.turns += hasTurn ? 1 : -1
         review(rate)
-    }
-
-    private func apply(
-        _ change: Change, to definition: JobDefinition, _ reader: inout ChangeReader
-    ) throws(WireError) {
-        if change.kind == "open" {
-            let (session, next) = (try reader.session(), try reader.unsigned())
-            definition.sessions.append(try definition.template.copy(in: session, nextSequence: next))
-            sessions += 1
-        } else if change.kind == "close" {
-            let place = definition.sessions.firstIndex {
-                [nil, $0.session.number].contains(change.numbers.first)
-            }
-            guard let place, definition.sessions.remove(at: place).runs.isEmpty else { throw change.misfit }
-            sessions -= 1
-        } else {
-            guard definition.sessions.isEmpty, definition.users == 0 else { throw change.misfit }
-            definitions[change.name] = nil
-            sharedBytes -= definition.template.bytes
-            definition.leaveLine()
-        }
     }
 
     private func setRate(_ rule: EnqueuedJob.RateRule) -> JobRate {
@@ -166,21 +154,24 @@ final class JobState {
         return rate
     }
 
+    private func free(_ key: String) {
+        guard let held = heldKeys.removeValue(forKey: key) else { return }
+        sharedBytes -= held.bytes
+        held.leaveLine()
+    }
+
     // MARK: One job
 
-    private func add(_ change: Change, version: Int64, _ reader: inout ChangeReader) throws(WireError) {
-        var definitionName = ""
-        let job = try EnqueuedJob(change.name, version: version, reading: &reader, named: &definitionName)
-        guard jobs.updateValue(job, forKey: job.id) == nil else { throw change.misfit }
+    private func add(_ new: JobChange.NewJob) -> Bool {
+        let definition = definitions[new.definition]
+        guard new.definition.isEmpty || definition != nil && new.arguments != nil else { return false }
+        let job = EnqueuedJob(new, definition: definition)
+        guard jobs.updateValue(job, forKey: job.id) == nil else { return false }
         lastNumber = max(lastNumber, job.number)
         index.append(job)
-        defer { accounts.add(job) }
-        if definitionName.isEmpty { return }
-        guard let definition = definitions[definitionName], change.values.count == 1 else {
-            throw change.misfit
-        }
-        job.definition = definition
-        enter(job, rate: job.rateRule.name.isEmpty ? nil : setRate(job.rateRule))
+        if definition != nil { enter(job, rate: new.rules.rate.name.isEmpty ? nil : setRate(new.rules.rate)) }
+        accounts.add(job)
+        return true
     }
 
     private func enter(_ job: EnqueuedJob, rate: JobRate?) {
@@ -190,120 +181,172 @@ final class JobState {
         agenda.put(job, at: job.notBefore)
     }
 
-    private func applyToJob(_ change: Change, _ reader: inout ChangeReader) throws(WireError) {
-        let ofUnfinished = ["run", "start", "progress", "error", "past", "return", "cancel", "end"]
-        let needsEnd = change.kind == "kept" || change.kind == "retry"
-        guard needsEnd || change.kind == "update" || ofUnfinished.contains(change.kind) else {
-            throw change.unknownKind
-        }
-        guard let job = jobs[change.name], change.kind == "update" || (job.end != nil) == needsEnd else {
-            throw change.misfit
-        }
-        accounts.remove(job)
-        defer { accounts.add(job) }
-        switch change.kind {
-        case "end": try end(job, change, &reader)
-        case "retry": try retry(job, change, &reader)
-        case "kept", "update":
-            guard let definition = definitions[try reader.text()] else { throw change.misfit }
-            if change.kind == "kept" { job.arguments = try reader.value() }
-            if change.kind == "update" { leaveDefinition(job, for: definition) }
-            job.definition = definition
-        default: try advance(job, change, &reader)
-        }
-    }
-
-    private func advance(_ job: EnqueuedJob, _ change: Change, _ reader: inout ChangeReader) throws(WireError)
-    {
-        switch change.kind {
-        case "run":
-            let task = TaskID(session: try reader.session(), sequence: try reader.unsigned())
-            job.task = task
-            guard let definition = job.definition else { return }
-            guard let session = definition.sessions.first(where: { $0.session == task.session }) else {
-                throw change.misfit
-            }
-            session.beginRun(task.sequence, for: job.number)
-            definition.runBytes += job.arguments?.bytes.count ?? 0
-            tasks[task] = job
-            job.leaveLine()
-            setTurn(of: job, true)
-        case "start":
-            (job.attempt, job.progress) = (try reader.number(), EnqueuedJob.Progress())
-            (job.hasBegun, job.isRunning) = (true, job.attempt > 0)
-            let time = try reader.number()
-            if job.hasTurn, time != 0, let rate = job.rate {
-                sharedBytes -= rate.bytes
-                rate.noteStart(at: time)
-                sharedBytes += rate.bytes
-            }
-            setTurn(of: job, false)
-        case "progress":
-            job.progress = EnqueuedJob.Progress(
-                done: try reader.number(), total: try reader.number(), message: try reader.text())
-        case "error":
-            job.note(.init(attempt: try reader.number(), time: try reader.number(), text: try reader.text()))
-            if case let left = try reader.number(), left >= 0 { job.retriesLeft = left }
-        case "past":
-            (job.attempt, job.hasBegun) = (try reader.number(), try reader.number() != 0)
-            let left = try reader.number()
-            job.retriesLeft = left < 0 ? nil : left
-        case "return":
+    private func apply(_ step: JobStep, to job: EnqueuedJob) -> Bool {
+        switch step {
+        case .run(let task): return beginRun(of: job, as: task)
+        case .start(let attempt, let time):
+            job.past.attempt = attempt
+            job.progress = EnqueuedJob.Progress()
+            job.run?.hasStarted = attempt > 0
+            job.wait = .notAtAll
+            job.error = ""
+            begin(job, at: time)
+        case .begin(let time): begin(job, at: time)
+        case .progress(let progress): job.progress = progress
+        case .error(let error, let retriesLeft):
+            job.note(error)
+            if let retriesLeft { job.past.retriesLeft = retriesLeft }
+        case .past(let attempt, let hasBegun, let retriesLeft):
+            job.past = EnqueuedJob.Past(attempt: attempt, retriesLeft: retriesLeft)
+            job.hasBegun = hasBegun
+        case .wait(let wait, let due, let past):
+            job.past = past
+            set(job, toWait: wait, until: due)
+        case .requeue:
             endRun(of: job)
-            // It has waited in the line of its definition before.
-            (job.task, job.progress, job.rank) = (nil, EnqueuedJob.Progress(), job.rank ?? 0)
+            job.task = nil
+            job.progress = EnqueuedJob.Progress()
+            job.rank = job.rank ?? 0
             review(job)
-        default: job.isCancelled = true
+        case .recall(let nextDue):
+            job.run?.isRecalled = true
+            if let nextDue { job.run?.nextDue = nextDue }
+        case .cancel: job.isCancelled = true
+        case .update(let name):
+            guard let definition = definitions[name] else { return false }
+            move(job, to: definition)
+        case .replace(let name, let arguments, let due):
+            guard let definition = definitions[name] else { return false }
+            replace(in: job, definition, arguments, due: due)
+        case .end(let end): finish(job, end)
+        case .keep(let name, let arguments):
+            job.definition = definitions[name]
+            job.arguments = arguments
+            return job.definition != nil
+        case .retry(_, let client): return retry(job, for: client)
         }
+        return true
     }
 
-    private func end(_ job: EnqueuedJob, _ change: Change, _ reader: inout ChangeReader) throws(WireError) {
-        guard let state = EnqueuedJob.State(rawValue: try reader.text()) else { throw change.misfit }
-        let time = try reader.number()
+    private func beginRun(of job: EnqueuedJob, as task: TaskID) -> Bool {
+        guard job.run == nil else { return false }
+        job.task = task
+        // A snapshot also has the last task of a finished job.
+        if job.definition == nil { return true }
+        job.run = EnqueuedJob.Run()
+        tasks[task] = job
+        job.leaveLine()
+        setTurn(of: job, true)
+        places.take(job)
+        return true
+    }
+
+    private func begin(_ job: EnqueuedJob, at time: Microseconds) {
+        job.hasBegun = true
+        // A snapshot says so of a job whose next task has not started, and has to keep its turn.
+        if time == 0, !job.isRunning { return }
+        if job.hasTurn, time != 0, let rate = job.rate {
+            sharedBytes -= rate.bytes
+            rate.noteStart(at: time)
+            sharedBytes += rate.bytes
+        }
+        setTurn(of: job, false)
+    }
+
+    private func set(_ job: EnqueuedJob, toWait wait: EnqueuedJob.Wait, until due: Microseconds) {
+        endRun(of: job)
+        job.task = nil
+        job.progress = EnqueuedJob.Progress()
+        job.wait = wait
+        job.due = due
+        job.error = wait == .backoff ? job.errors.last?.text ?? "" : ""
+        job.isDue = false
+        job.clockSteps = 0
+        job.rank = nil
+        agenda.put(job, at: job.notBefore)
+    }
+
+    private func replace(
+        in job: EnqueuedJob, _ definition: JobDefinition, _ arguments: EncodedValue, due: Microseconds
+    ) {
+        if job.definition !== definition { move(job, to: definition) }
+        job.arguments = arguments
+        job.past = job.past.forgiven
+        job.run?.isRecalled = true
+        job.run?.nextDue = due
+        // A cancellation before this was meant for the old arguments.
+        job.isCancelled = false
+        job.isUnwanted = false
+    }
+
+    private func finish(_ job: EnqueuedJob, _ end: JobStep.End) {
         endRun(of: job)
         if let rate = job.rate.take() { rate.users -= 1 }
         if keys[job.key] === job { keys[job.key] = nil }
-        if reader.numbers.isEmpty { (job.definition, job.arguments) = (nil, nil) }
-        let count = Int(clamping: max(reader.numbers.first ?? .max, 0))
-        (job.outcome, job.output) = (
-            Array(change.values.prefix(count)), Array(change.values.dropFirst(count))
-        )
-        (job.end, job.error) = ((state, time), try reader.text())
+        if end.output == nil {
+            job.definition = nil
+            job.arguments = nil
+        }
+        job.outcome = end.outcome
+        job.output = end.output ?? []
+        job.end = (end.state, end.time)
+        job.error = end.error
+        job.wait = .notAtAll
         agenda.put(job, at: job.expiry)
         let place = EnqueuedJob.Finished(job)
         job.finished = place
-        finished.put(place, at: time + (state == .failed ? Limits.messageDelayMax : 0))
+        finished.put(place, at: end.time + (end.state == .failed ? Limits.messageDelayMax : 0))
     }
 
-    private func retry(_ job: EnqueuedJob, _ change: Change, _ reader: inout ChangeReader) throws(WireError) {
-        guard job.definition != nil, job.arguments != nil else { throw change.misfit }
+    private func retry(_ job: EnqueuedJob, for client: Int64) -> Bool {
+        guard job.definition != nil, job.arguments != nil else { return false }
         job.finished.take()?.leaveLine()
-        _ = try reader.number()
+        job.client = client
+        job.end = nil
+        job.outcome = []
+        job.output = []
+        job.past = job.past.forgiven
+        job.isCancelled = false
+        job.isUnwanted = false
+        job.hasBegun = false
         // It is due at once, also if it was cancelled before its time.
-        (job.due, job.client) = (job.enqueued, try reader.number())
-        (job.end, job.error, job.outcome, job.output) = (nil, "", [], [])
-        (job.task, job.retriesLeft, job.progress, job.rank) = (nil, nil, EnqueuedJob.Progress(), nil)
-        (job.isCancelled, job.isUnwanted, job.hasBegun) = (false, false, false)
-        enter(job, rate: job.rateRule.name.isEmpty ? nil : rates[job.rateRule.name] ?? setRate(job.rateRule))
+        set(job, toWait: .notAtAll, until: job.enqueued)
+        let rule = job.rules.rate
+        enter(job, rate: rule.name.isEmpty ? nil : rates[rule.name] ?? setRate(rule))
+        return true
     }
 
-    private func leaveDefinition(_ job: EnqueuedJob, for new: JobDefinition) {
+    private func move(_ job: EnqueuedJob, to new: JobDefinition) {
         if let old = job.definition, old.probe === job { old.probe = nil }
         review(job.definition)
-        (job.function, job.path, job.rank) = (new.template.function, new.path, nil)
-        guard job.end == nil else { return }
-        setTurn(of: job, false)
+        job.definition = new
+        job.function = new.template.function
+        job.path = new.path
+        job.rank = nil
+        job.run?.isRecalled = true
+        guard job.end == nil, job.run == nil else { return }
+        standAside(job)
         agenda.put(job, at: job.notBefore)
     }
 
     private func endRun(of job: EnqueuedJob) {
-        setTurn(of: job, false)
+        // It must not be handed the place that it gives up.
+        job.leaveLine()
+        standAside(job)
         review(job.rate)
         review(job.definition)
-        (job.isRunning, job.isRestored) = (false, false)
-        guard let task = job.task, let definition = job.definition else { return }
-        tasks[task] = nil
-        definition.sessions.first { $0.session == task.session }?.endRun(task.sequence)
-        definition.runBytes -= job.arguments?.bytes.count ?? 0
+        if job.run.take() != nil, let task = job.task { tasks[task] = nil }
+    }
+}
+
+extension JobStep {
+    fileprivate func fits(hasEnded: Bool) -> Bool {
+        switch self {
+        case .update: true
+        case .keep, .retry: hasEnded
+        case .run, .start, .begin, .progress, .error, .wait, .requeue, .recall, .cancel, .replace, .end,
+            .past:
+            !hasEnded
+        }
     }
 }

@@ -1,8 +1,7 @@
-// What the scheduler reports about the tasks of jobs.
+// What the scheduler reports about the tasks of jobs, and what follows for the job.
 //
-// A job may have several tasks, one after the other, whose attempts are numbered through. A task is withdrawn
-// before its next attempt if its function is paused, or if an earlier leader has made it: the scheduler does
-// not know which numbers that one has used, and would go on with the next thousand.
+// A task makes one attempt, and the scheduler never repeats it. Whether the job gets another one, and when, is
+// decided here and stored. A task is told how many attempts went before it, so they are numbered through.
 
 import Services
 import TaskModel
@@ -10,50 +9,41 @@ import Wire
 
 extension Jobs {
     func leads(_ host: ServiceHost) {
-        for session in jobs {
-            for (sequence, _) in session.orderedRuns {
-                let task = TaskID(session: session.session, sequence: sequence)
-                guard let job = state.tasks[task], let arguments = job.arguments else { continue }
-                job.isRestored = true
-                host.run(session, sequence: sequence, arguments: arguments, isRepeated: true)
-                if job.isCancelled { cancelTask(of: job, host) }
-            }
+        for (task, job) in state.tasks.sorted(by: { $0.value.number < $1.value.number }) {
+            starter.sessions.restore(task)
+            host.follow(restored: task)
+            if job.isCancelled || job.run?.isRecalled == true { cancelTask(of: job, host) }
         }
     }
 
-    func follows(_ task: TaskID) -> Bool { state.tasks[task] != nil }
+    func template(of task: TaskID) -> Job? { state.tasks[task]?.definition?.template }
 
     func past(of task: TaskID) -> TaskPast? {
-        guard let job = state.tasks[task], job.attempt > 0 else { return nil }
+        guard let past = state.tasks[task]?.past, past != EnqueuedJob.Past() else { return nil }
         return TaskPast(
-            attempts: UInt32(clamping: job.attempt), retriesLeft: UInt16(clamping: job.retriesLeft ?? .max))
+            attempts: UInt32(clamping: past.attempt), crashes: UInt8(clamping: past.crashes),
+            deaths: UInt8(clamping: past.deaths))
     }
 
-    func withdraws(_ task: TaskID, mayHaveBegun: Bool, _ host: ServiceHost) -> Bool {
-        guard let job = state.tasks[task], job.isRestored || state.isPaused(job.function, at: job.path) else {
-            return false
-        }
-        if mayHaveBegun { noteBegun(job, host) }
-        return true
-    }
+    // MARK: Starts
 
     func attemptStarted(_ attempt: AttemptID, _ host: ServiceHost) {
-        if let job = state.tasks[attempt.task] { noteStart(of: job, attempt: Int64(attempt.number), host) }
+        guard let job = state.tasks[attempt.task] else { return }
+        guard attempt.number > 0 else { return noteBegun(job, host) }
+        noteStart(of: job, attempt: Int64(attempt.number), host)
     }
 
+    /// The attempt does not count, because most such tasks have only waited. But a rate must hold either way.
     private func noteBegun(_ job: EnqueuedJob, _ host: ServiceHost) {
-        if !job.hasBegun { host.record(Change(pastOf: job, hasBegun: true), of: self) }
+        if !job.hasBegun || job.hasTurn { record(.begin(at: host.now), of: job, host) }
         answerWaiting(for: job, host)
     }
 
     func noteStart(of job: EnqueuedJob, attempt: Int64, _ host: ServiceHost) {
-        guard attempt > job.attempt else { return }
-        let step = Int64(Limits.attemptsPerEpoch)
-        // No attempt with such a number is sent.
-        if job.isRestored, attempt / step > job.attempt / step { return noteBegun(job, host) }
+        guard attempt > job.past.attempt else { return }
         noteInterruption(of: job, host)
-        if let correction = job.rate?.correction(at: host.now) { host.record(correction, of: self) }
-        host.record(Change("start", job.id, [attempt, host.now]), of: self)
+        if let correction = job.rate?.correction(at: host.now) { record(correction, host) }
+        record(.start(attempt: attempt, at: host.now), of: job, host)
         job.isUnwanted = false
         if job.isCancelled { cancelTask(of: job, host) }
         answerWaiting(for: job, host)
@@ -62,31 +52,86 @@ extension Jobs {
         state.review(definition)
     }
 
-    /// The running attempt is over, and has brought no outcome.
-    private func noteInterruption(of job: EnqueuedJob, _ host: ServiceHost) {
-        guard job.isRunning, job.errors.last?.attempt != job.attempt else { return }
-        note("it was interrupted, as by the loss of its worker", of: job, retriesLeft: -1, host)
+    /// Has its task end unless it has begun, so that the job waits for another one.
+    func recall(_ job: EnqueuedJob, _ host: ServiceHost) {
+        guard let run = job.run, !run.hasStarted else { return }
+        if !run.isRecalled { record(.recall(nextDue: nil), of: job, host) }
+        cancelTask(of: job, host)
     }
 
-    private func note(_ error: String, of job: EnqueuedJob, retriesLeft: Int64, _ host: ServiceHost) {
-        let numbers = [job.attempt, host.now, retriesLeft]
-        host.record(Change("error", job.id, numbers, texts: [Self.cut(error)]), of: self)
+    func cancelTask(of job: EnqueuedJob, _ host: ServiceHost) {
+        guard let task = job.task else { return }
+        host.cancel(task: task, job.isCancelled && job.hasBegun ? .evenIfRunning : .unlessBegun)
     }
 
-    func attemptFailed(_ attempt: AttemptID, _ error: String, retriesLeft: UInt16, _ host: ServiceHost) {
-        guard let job = state.tasks[attempt.task] else { return }
-        noteStart(of: job, attempt: Int64(attempt.number), host)
-        note(error, of: job, retriesLeft: min(Int64(retriesLeft), job.retriesLeft ?? .max), host)
-    }
+    // MARK: Ends
 
     func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost) {
-        guard let job = state.tasks[task] else { return }
-        if job.isCancelled || outcome.status == .cancelled { return end(job, as: .cancelled, "", host) }
-        noteStart(of: job, attempt: Int64(outcome.attempt), host)
-        guard outcome.status == .value else {
-            return end(
-                job, as: .failed, outcome.problem, keeping: outcome.record, output: outcome.output, host)
+        guard let job = state.tasks[task], let run = job.run else { return }
+        if job.isCancelled || outcome.status == .cancelled && !run.isRecalled {
+            return end(job, as: .cancelled, "", host)
         }
+        if outcome.status == .cancelled { return requeue(job, host) }
+        if case .schedulerLost = outcome.ending { return resume(job, after: outcome, host) }
+        noteStart(of: job, attempt: Int64(outcome.attempt), host)
+        if case .snoozed(let delay) = outcome.ending {
+            var past = job.past
+            past.attempt = max(past.attempt - 1, 0)
+            past.snoozes += 1
+            let due = run.nextDue ?? host.now + min(delay, Limits.messageDelayMax)
+            return wait(.delay, until: due, with: past, job, host)
+        }
+        if outcome.status != .value { note(outcome.problem, of: job, host) }
+        if let due = run.nextDue { return wait(.delay, until: due, with: job.past, job, host) }
+        if outcome.status == .value { return succeed(job, with: outcome, host) }
+        if repeats(job, after: outcome, host) { return }
+        let problem = outcome.problem + Self.verdict(on: job, after: outcome.ending)
+        end(job, as: .failed, problem, keeping: outcome.record, output: outcome.output, host)
+    }
+
+    /// Lets a job whose attempt has failed wait for another one, if it has one left.
+    private func repeats(_ job: EnqueuedJob, after outcome: KeptOutcome, _ host: ServiceHost) -> Bool {
+        guard job.definition?.isIdempotent == true else { return false }
+        var past = job.past
+        switch outcome.ending {
+        case .crashed where past.crashes < Limits.executorCrashesMax: past.crashes += 1
+        case .workerDied where past.deaths + 1 < Limits.workerLossesMax: past.deaths += 1
+        case .workerLeft where past.absences < Limits.workerAbsencesMax: past.absences += 1
+        case .ordinary, .snoozed, .crashed, .workerDied, .workerLeft, .schedulerLost:
+            guard let retries = outcome.retries, case let left = past.retriesLeft ?? retries.count, left > 0
+            else { return false }
+            past.retriesLeft = left - 1
+            wait(.backoff, until: host.now + retries.delay(retries.count - left + 1), with: past, job, host)
+            return true
+        }
+        wait(.backoff, until: host.now, with: past, job, host)
+        // It is not to blame for the backlog that it would join.
+        job.rank = 0
+        return true
+    }
+
+    private static func verdict(on job: EnqueuedJob, after ending: KeptOutcome.Ending) -> String {
+        switch ending {
+        case .workerDied:
+            "; the job ran on \(job.past.deaths + 1) workers when they died, so it is likely to be why"
+        case .workerLeft: "; the job has lost more than \(Limits.workerAbsencesMax) workers"
+        case .ordinary, .snoozed, .crashed, .schedulerLost: ""
+        }
+    }
+
+    /// No worker has kept the task of an earlier leader.
+    private func resume(_ job: EnqueuedJob, after outcome: KeptOutcome, _ host: ServiceHost) {
+        // Until version 2, a task went on after a failure, so this job was in backoff.
+        if job.isRunning, let failure = job.errors.last, failure.attempt == job.past.attempt,
+            let retries = outcome.retries, let left = job.past.retriesLeft, job.run?.nextDue == nil
+        {
+            let due = failure.time + retries.delay(retries.count - left)
+            return wait(.backoff, until: due, with: job.past, job, host)
+        }
+        requeue(job, host)
+    }
+
+    private func succeed(_ job: EnqueuedJob, with outcome: KeptOutcome, _ host: ServiceHost) {
         // A small result must not be lost because further jobs have taken all room.
         let growth = outcome.record.byteCount - (job.arguments?.bytes.count ?? 0)
         let failed = room.spareBytes - (state.accounts.finishedBytes - state.accounts.failedBytes)
@@ -97,28 +142,50 @@ extension Jobs {
         end(job, as: .succeeded, why, answering: outcome.record, host)
     }
 
-    /// A task with an outcome has passed `keep`, and is no longer known here.
+    /// A task with an outcome has passed `keep`, and its job has left it.
     func taskEnded(_ task: TaskID, _ how: TaskEnd, _ host: ServiceHost) {
+        starter.sessions.remove(task, now: host.now)
         guard let job = state.tasks[task], let definition = job.definition else { return }
         if job.isCancelled { return end(job, as: .cancelled, "", host) }
+        let isRecalled = job.run?.isRecalled == true
         switch how {
         case .succeeded: end(job, as: .succeeded, "its value was not reported", host)
-        case .failed(let why): end(job, as: .failed, why, host)
+        case .failed(let why), .cancelled(let why):
+            note(why, of: job, host)
+            if isRecalled { requeue(job, host) } else { end(job, as: .failed, why, host) }
         case .notRun(let why):
-            taskWithdrawn(task, host)
-            guard job.end == nil else { return }
+            requeue(job, host)
+            guard job.end == nil, !isRecalled else { return }
             host.warn("jobs wait", "jobs of \(job.function) wait: \(why)")
-            (definition.trouble, definition.pausedUntil) = (Self.cut(why), host.now + Limits.servingPause)
+            definition.trouble = Self.cut(why)
+            definition.pausedUntil = host.now + Limits.servingPause
         }
     }
 
-    func taskWithdrawn(_ task: TaskID, _ host: ServiceHost) {
+    func taskIsMissing(_ task: TaskID, _ host: ServiceHost) {
+        starter.sessions.remove(task, now: host.now)
         guard let job = state.tasks[task] else { return }
+        // Other tasks are not sent before they are stored.
+        if job.definition?.isIdempotent == true { noteBegun(job, host) }
+        requeue(job, host)
+    }
+
+    /// Its task has ended without an outcome of its function.
+    private func requeue(_ job: EnqueuedJob, _ host: ServiceHost) {
         if job.isCancelled || job.isUnwanted || isAskedToCancel(job) {
             return end(job, as: .cancelled, "", host)
         }
         noteInterruption(of: job, host)
-        host.record(Change("return", job.id), of: self)
+        record(.requeue, of: job, host)
+    }
+
+    private func wait(
+        _ wait: EnqueuedJob.Wait, until due: Microseconds, with past: EnqueuedJob.Past, _ job: EnqueuedJob,
+        _ host: ServiceHost
+    ) {
+        let isOver = wait == .delay && due <= host.now
+        record(.wait(isOver ? .notAtAll : wait, until: due, past), of: job, host)
+        job.hasDelay = true
     }
 
     /// - Parameter unkept: an outcome that only those get who wait for it now.
@@ -126,10 +193,14 @@ extension Jobs {
         _ job: EnqueuedJob, as how: EnqueuedJob.State, _ error: String, keeping outcome: [EncodedValue] = [],
         output: [EncodedValue] = [], answering unkept: [EncodedValue]? = nil, _ host: ServiceHost
     ) {
-        if how == .failed { note(error, of: job, retriesLeft: -1, host) }
-        let numbers = how == .succeeded ? [host.now] : [host.now, Int64(outcome.count)]
-        let texts = [how.rawValue, Self.cut(error)]
-        host.record(Change("end", job.id, numbers, texts: texts, values: outcome + output), of: self)
+        // Before the end, so that no leader finds the key free.
+        if how != .cancelled, job.rules.keyHeldFor > 0 {
+            record(.hold(key: job.key, job: job.id, until: host.now + job.rules.keyHeldFor), host)
+        }
+        let end = JobStep.End(
+            state: how, time: host.now, error: Self.cut(error), outcome: outcome,
+            output: how == .succeeded ? nil : output)
+        record(.end(end), of: job, host)
         if how == .failed {
             host.warn(
                 "job",
@@ -137,6 +208,21 @@ extension Jobs {
                     + "minute are not logged; `isthmus jobs --state failed` lists them)")
         }
         answerWaiting(for: job, with: unkept, host)
+    }
+
+    // MARK: Errors
+
+    /// The running attempt is over, and has brought no outcome.
+    private func noteInterruption(of job: EnqueuedJob, _ host: ServiceHost) {
+        guard job.isRunning, job.errors.last?.attempt != job.past.attempt else { return }
+        note("it was interrupted, as by the loss of its worker", of: job, host)
+    }
+
+    private func note(_ text: String, of job: EnqueuedJob, _ host: ServiceHost) {
+        let error = EnqueuedJob.AttemptError(attempt: job.past.attempt, time: host.now, text: Self.cut(text))
+        // The last leader may have stored the error, and not what follows from it.
+        if let last = job.errors.last, last.attempt == error.attempt, last.text == error.text { return }
+        record(.error(error, retriesLeft: nil), of: job, host)
     }
 
     private static func cut(_ text: String) -> String {

@@ -1,12 +1,13 @@
-// Single calls that belong to the cluster, and that any client finds by their ids. A job is only a row here
-// until its time has come and its rate allows it. Then it gets a task, whose outcome is kept for a while.
+// Single calls that belong to the cluster, and that any client finds by their ids. A job is a stored row with a
+// due time. It gets a task for each attempt, and keeps the outcome of the last one for a while.
 //
-//     Jobs.swift          the verbs that make and follow one job
+//     Jobs.swift          the verbs, and those that follow one job
+//     JobEnqueuing.swift  the verbs that make a job
 //     JobListings.swift   the verbs that show jobs
-//     JobChanges.swift    the verbs that retry, cancel, delete, update and pause them
+//     JobChanges.swift    the verbs that retry, cancel, delete, update, hasten and pause them
 //     JobState.swift      what lasts
-//     JobStarter.swift    when a job gets its task
-//     JobTasks.swift      what the scheduler reports about that
+//     JobStarter.swift    when a job gets a task
+//     JobTasks.swift      what follows when that ends
 //     JobRoom.swift       which finished jobs give way to new work
 
 import Services
@@ -14,12 +15,29 @@ import TaskModel
 import Wire
 
 final class Jobs: TaskFollower {
+    private enum Verb: String {
+        case define, enqueue, progress, cancel, status, result, show, read, arguments, pause, resume, list
+        case listPage = "list_page"
+        case listFunctions = "list_functions"
+        case listTotals = "list_totals"
+        case listCounts = "list_counts"
+        case listMemory = "list_memory"
+    }
+
+    /// The calls that wait for the end of one job, and for the answer to `cancel`.
+    private struct OpenCalls {
+        var results: [Call] = []
+        var cancellations: [Call] = []
+
+        var isEmpty: Bool { results.isEmpty && cancellations.isEmpty }
+    }
+
     let name = "jobs"
     let state = JobState()
     let room: JobRoom
-    private let starter: JobStarter
-    /// The calls that wait for the result of each job, or for the answer to `cancel`.
-    private var waiting: [String: [Call]] = [:]
+    let starter: JobStarter
+    let scans = JobScans()
+    private var waiting: [String: OpenCalls] = [:]
 
     init() {
         room = JobRoom(state)
@@ -28,134 +46,104 @@ final class Jobs: TaskFollower {
 
     var bytes: Int { state.bytes }
     var spareBytes: Int { room.spareBytes }
-    var wakeUp: Microseconds { min(starter.wakeUp, room.wakeUp) }
-    var jobs: [Job] {
-        state.definitions.values.flatMap(\.sessions).sorted { $0.session.rawValue < $1.session.rawValue }
+    var wakeUp: Microseconds { min(starter.wakeUp, room.wakeUp, scans.wakeUp) }
+
+    func decide(_ host: ServiceHost) {
+        starter.decide(for: self, host)
+        scans.tend(in: state, host)
     }
 
-    func apply(_ change: Change) throws(WireError) { try state.apply(change) }
-    func snapshot(_ write: (Change) -> Void) { state.snapshot(write) }
-    func decide(_ host: ServiceHost) { starter.decide(for: self, host) }
-
     func clockWasSetBack(by step: Microseconds, _ host: ServiceHost) { state.setClockBack(by: step) }
+
+    // MARK: What lasts
+
+    func record(_ change: JobChange, _ host: ServiceHost) { host.record(change.stored, of: self) }
+
+    func record(_ step: JobStep, of job: EnqueuedJob, _ host: ServiceHost) {
+        record(.step(job: job.id, step), host)
+    }
+
+    func apply(_ change: Change) throws(WireError) {
+        if let known = try JobChange(change), !state.apply(known) { throw change.misfit }
+    }
+
+    func snapshot(_ write: (Change) -> Void) { state.snapshot { write($0.stored) } }
 
     // MARK: Verbs
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        switch call.verb {
-        case "define": try define(call, host)
-        case "enqueue": try enqueue(call, host)
-        case "progress": try noteProgress(call, host)
-        case "list", "list_page": try list(call, isPage: call.verb == "list_page", host)
-        case "list_functions": try listFunctions(call, host)
-        case "list_memory": try listMemory(call, host)
-        case "retry", "delete", "update", "cancel_many": try change(call, host)
-        case "pause", "resume": try pause(call, host)
-        case "cancel", "status", "result", "show", "read", "arguments":
-            guard let job = state.jobs[call.name] else { return host.answer(call, .null) }
-            try take(call, about: job, host)
-        default: throw call.unknownVerb
+        guard let verb = Verb(rawValue: call.verb) else {
+            guard let action = JobAction(rawValue: call.verb) else { throw call.unknownVerb }
+            return try change(call, by: action, host)
+        }
+        /// Answers the call if it names no job.
+        func named() -> EnqueuedJob? {
+            if let job = state.jobs[call.name] { return job }
+            host.answer(call, .null)
+            return nil
+        }
+        switch verb {
+        case .define: try define(call, host)
+        case .enqueue: try enqueue(call, host)
+        case .progress: try noteProgress(call, host)
+        case .list, .listPage: try list(call, isPage: verb == .listPage, host)
+        case .listFunctions: try listFunctions(call, host)
+        case .listTotals: try listTotals(call, host)
+        case .listCounts: try listCounts(call, host)
+        case .listMemory: try listMemory(call, host)
+        case .pause, .resume: try setPaused(verb == .pause, call, host)
+        case .show: if let job = named() { try show(job, call, host) }
+        case .read: if let job = named() { try read(job, call, host) }
+        case .status: if let job = named() { try answer(call, about: job, values: [], host) }
+        case .arguments: if let job = named() { try answerArguments(of: job, call, host) }
+        case .result: if let job = named() { try awaitResult(of: job, call, host) }
+        case .cancel: if let job = named() { try awaitCancellation(of: job, call, host) }
         }
     }
 
-    private func take(_ call: Call, about job: EnqueuedJob, _ host: ServiceHost) throws(ServiceFailure) {
-        if call.verb == "show" { return try show(job, call, host) }
-        if call.verb == "read" { return try read(job, call, host) }
-        let stops =
-            try call.arguments(among: call.verb == "cancel" ? ["running"] : []).flag("running") ?? true
-        if call.verb == "status" { return host.answer(call, describe(job, host)) }
-        if call.verb == "arguments" {
-            // The definition of a command has the beginning of its command line.
-            let command = job.definition.flatMap {
-                $0.template.kind == .command ? $0.template.definition : nil
-            }
-            return host.answer(call, describe(job, host), values: [job.arguments, command].compactMap { $0 })
-        }
-        // The answer to `cancel` is true if the job has not begun and never will, which only the end of its
-        // task can show.
-        waiting[job.id, default: []].append(call)
-        if call.verb == "cancel" { cancel(job, evenIfBegun: stops, host) }
-        if call.verb == "cancel" || job.end != nil { answerWaiting(for: job, host) }
+    private func answer(_ call: Call, about job: EnqueuedJob, values: [EncodedValue], _ host: ServiceHost)
+        throws(ServiceFailure)
+    {
+        _ = try call.arguments()
+        host.answer(call, describe(job, host), values: values)
+    }
+
+    private func answerArguments(of job: EnqueuedJob, _ call: Call, _ host: ServiceHost)
+        throws(ServiceFailure)
+    {
+        // The definition of a command has the beginning of its command line.
+        let command = job.definition.flatMap { $0.template.kind == .command ? $0.template.definition : nil }
+        try answer(call, about: job, values: [job.arguments, command].compactMap { $0 }, host)
+    }
+
+    private func awaitResult(of job: EnqueuedJob, _ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        _ = try call.arguments()
+        waiting[job.id, default: OpenCalls()].results.append(call)
+        answerWaiting(for: job, host)
+    }
+
+    /// The answer is true if the job has not begun and never will, which only the end of its task can show.
+    private func awaitCancellation(of job: EnqueuedJob, _ call: Call, _ host: ServiceHost)
+        throws(ServiceFailure)
+    {
+        let stops = try call.arguments("running").flag("running") ?? true
+        waiting[job.id, default: OpenCalls()].cancellations.append(call)
+        cancel(job, evenIfBegun: stops, host)
+        answerWaiting(for: job, host)
     }
 
     func changed(_ call: Call, _ host: ServiceHost) {
-        waiting[call.name]?.removeAll { !$0.isOpen }
+        waiting[call.name]?.results.removeAll { !$0.isOpen }
+        waiting[call.name]?.cancellations.removeAll { !$0.isOpen }
         if waiting[call.name]?.isEmpty == true { waiting[call.name] = nil }
-    }
-
-    private func define(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        let arguments = try call.arguments(among: Job.argumentNames)
-        if state.definitions[call.name] == nil {
-            // `Job` would leave out code for which there is no room.
-            try checkRoom(for: call.valueBytes + (try arguments.bytes("options")?.count ?? 0), host)
-            let template = try Job(call, arguments, title: Job.titleOfEnqueued, host)
-            host.record(Change(defining: call.name, as: template), of: self)
-        }
-        host.answer(call, .null)
-    }
-
-    private func enqueue(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
-        let arguments = try call.arguments(
-            "definition", "delay_us", "at", "key", "keep_us", "rate", "rate_count", "rate_period_us")
-        let longest = Limits.messageDelayMax
-        let (delay, time) = (try arguments.number("delay_us", in: 0...longest), try arguments.number("at"))
-        guard delay == nil || time == nil, (time ?? 0) <= host.now + longest else {
-            throw ServiceFailure(
-                .invalid, "a job has a delay or a time, not both, and at most 100 years ahead")
-        }
-        let keptFor = try arguments.number("keep_us", in: 0...longest)
-        let (key, rate) = (try Self.name("key", arguments), try Self.name("rate", arguments))
-        let count = try arguments.number("rate_count", in: 1...Limits.rateCountMax) ?? 0
-        let period = try arguments.number("rate_period_us", in: 1...longest) ?? 0
-        guard rate.isEmpty == (count == 0), rate.isEmpty == (period == 0) else {
-            throw ServiceFailure(.invalid, "a rate needs a name, a count and a period")
-        }
-        guard let definitionName = try arguments.text("definition"), call.values.count == 1 else {
-            throw ServiceFailure(.invalid, "a job needs a definition, and its arguments as one payload")
-        }
-        if let known = state.jobs[call.name] ?? state.keys[key] {
-            return host.finish(call, .string(known.id), recording: nil)
-        }
-        guard let definition = state.definitions[definitionName] else { return host.answer(call, .null) }
-        try checkRoom(for: call.valueBytes, host)
-        let due = max(time ?? 0, host.now + (delay ?? 0))
-        let numbers: [Int64] = [
-            JobState.version, state.lastNumber + 1, host.now, due, keptFor ?? Limits.jobKeptDefault, count,
-            period, keptFor ?? Limits.failedJobKeptDefault, call.id.session.number,
-        ]
-        let texts = [key, definition.template.function, definitionName, rate, definition.path]
-        let change = Change("job", call.name, numbers, texts: texts, values: call.values)
-        host.finish(call, .string(call.name), recording: change)
-        state.jobs[call.name]?.hasDelay = delay != nil
-    }
-
-    private func checkRoom(for count: Int, _ host: ServiceHost) throws(ServiceFailure) {
-        guard host.hasRoom(for: count + 2 * Limits.serviceRowBytes) else {
-            throw ServiceFailure(
-                .limit,
-                "the services have no room for another job; \(state.jobs.count) jobs take \(bytes) bytes, of "
-                    + "which failed ones \(state.accounts.failedBytes), and --broker-memory is "
-                    + "\(host.bytesMax). Cancel or delete some (`isthmus jobs`), or raise it")
-        }
-    }
-
-    /// Empty if it is not given.
-    private static func name(_ key: String, _ arguments: Arguments) throws(ServiceFailure) -> String {
-        guard let name = try arguments.text(key) else { return "" }
-        if (1...Limits.serviceNameBytesMax).contains(name.utf8.count) { return name }
-        throw ServiceFailure(.invalid, "the \(key) of a job has 1 to \(Limits.serviceNameBytesMax) bytes")
     }
 
     /// The job ends with its task, so that its key is not free while its function runs.
     func cancel(_ job: EnqueuedJob, evenIfBegun: Bool, _ host: ServiceHost) {
         guard job.end == nil, !job.isCancelled, evenIfBegun || !job.hasBegun else { return }
-        if job.task == nil { return end(job, as: .cancelled, "", host) }
-        if evenIfBegun { host.record(Change("cancel", job.id), of: self) }
+        if job.run == nil { return end(job, as: .cancelled, "", host) }
+        if evenIfBegun { record(.cancel, of: job, host) }
         cancelTask(of: job, host)
-    }
-
-    func cancelTask(of job: EnqueuedJob, _ host: ServiceHost) {
-        if let task = job.task { host.cancel(task: task, job.hasBegun ? .evenIfRunning : .unlessBegun) }
     }
 
     private func noteProgress(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
@@ -168,27 +156,29 @@ final class Jobs: TaskFollower {
         guard progress.message.utf8.count <= Limits.progressMessageBytesMax else {
             throw ServiceFailure(.invalid, "a message has at most \(Limits.progressMessageBytesMax) bytes")
         }
-        guard let task = TaskID(call.name), let job = state.tasks[task], attempt >= job.attempt else {
+        guard let task = TaskID(call.name), let job = state.tasks[task], attempt >= job.past.attempt else {
             return host.answer(call, .bool(false))
         }
         noteStart(of: job, attempt: attempt, host)
-        if progress != job.progress { host.record(Change(progress, of: job), of: self) }
+        if progress != job.progress { record(.progress(progress), of: job, host) }
         host.answer(call, .bool(true))
     }
 
     func isAskedToCancel(_ job: EnqueuedJob) -> Bool {
-        waiting[job.id]?.contains { $0.verb == "cancel" && $0.isOpen } ?? false
+        waiting[job.id]?.cancellations.contains(where: \.isOpen) ?? false
     }
 
     func answerWaiting(for job: EnqueuedJob, with unkept: [EncodedValue]? = nil, _ host: ServiceHost) {
-        for call in waiting.removeValue(forKey: job.id) ?? [] where call.isOpen {
-            if call.verb == "cancel", job.end != nil || job.hasBegun {
-                host.finish(call, .bool(job.end?.state == .cancelled && !job.hasBegun), recording: nil)
-            } else if job.end != nil {
-                answer(call, with: unkept ?? job.outcome, of: job, host)
-            } else {
-                waiting[job.id, default: []].append(call)
-            }
+        guard job.end != nil || job.hasBegun, let calls = waiting.removeValue(forKey: job.id) else { return }
+        for call in calls.cancellations where call.isOpen {
+            host.finish(call, .bool(job.end?.state == .cancelled && !job.hasBegun), recording: nil)
+        }
+        guard job.end != nil else {
+            if !calls.results.isEmpty { waiting[job.id] = OpenCalls(results: calls.results) }
+            return
+        }
+        for call in calls.results where call.isOpen {
+            answer(call, with: unkept ?? job.outcome, of: job, host)
         }
     }
 }

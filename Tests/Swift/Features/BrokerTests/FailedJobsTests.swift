@@ -156,12 +156,12 @@ private func filled(_ count: Int) -> EncodedValue { EncodedValue(.raw, [UInt8](r
 
     @Test func manyJobsAreListedAndChangedInSteps() throws {
         let rig = HostRig(now: 1_800_000_000 * second)
-        for number in 0..<1_100 { try rig.enqueue("\(number)", ["delay_us": .int(day)]) }
-        #expect(try rig.changeAll("cancel_many") == [.int(1_000), .int(100)])
+        for number in 0..<300 { try rig.enqueue("\(number)", ["delay_us": .int(day)]) }
+        #expect(try rig.changeAll("cancel_many") == [.int(241), .int(59)])
         let page = try rig.call("jobs", "list_page", "", ["limit": .int(2), "before": .int(50)]).value
         #expect(page["next"] == .int(48))
-        #expect(try rig.changeAll("retry") == [.int(0)])
-        #expect(try rig.changeAll("delete", ["state": .string("cancelled")]) == [.int(1_000), .int(100)])
+        #expect(try rig.changeAll("retry") == [.int(0), .int(0)])
+        #expect(try rig.changeAll("delete", ["state": .string("cancelled")]) == [.int(241), .int(59)])
         rig.pass(61 * second)
         #expect(rig.host.bytes == 0 && rig.lasting.isEmpty)
     }
