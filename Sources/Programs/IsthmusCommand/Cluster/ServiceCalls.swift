@@ -4,7 +4,9 @@ internal import FoundationEssentials
 internal import GRPCCore
 internal import Inspection
 internal import LocalCluster
+internal import SchedulerServer
 internal import SwiftProtobuf
+internal import TaskModel
 internal import Wire
 
 extension ControlOptions {
@@ -16,9 +18,7 @@ extension ControlOptions {
             ($0.service, $0.verb, $0.name, $0.form) = (service, verb, name, .msgpack)
             $0.arguments = try arguments.jsonText()
         }
-        let response = try await withCluster {
-            try await $0.services.call(request, metadata: $0.metadata, options: ControlClient.serviceOptions)
-        }
+        let response = try await withCluster { try await $0.call(request) }
         return (try NeutralValue(decoding: Array(response.result.msgpack)), response.values)
     }
 
@@ -38,5 +38,30 @@ extension ControlOptions {
     /// What a service lists for a name, or for all names if it is nil.
     func list(_ service: String, _ name: String?) async throws -> [ServiceRow] {
         ServiceRow.all(in: try await ask(service, "list", name ?? "").result)
+    }
+}
+
+extension ClusterCalls {
+    /// Services do not answer while the state cannot be stored, as on a full disk. The status says why.
+    fileprivate func call(_ request: Isthmus_Broker_V1_CallRequest) async throws
+        -> Isthmus_Broker_V1_CallResponse
+    {
+        try await withThrowingTaskGroup(of: Isthmus_Broker_V1_CallResponse.self) { tasks in
+            tasks.addTask {
+                try await services.call(request, metadata: metadata, options: ControlClient.serviceOptions)
+            }
+            tasks.addTask {
+                while true {
+                    try await Task.sleep(for: .nanoseconds(Limits.storeTroublePatience.nanoseconds))
+                    // The call itself reports a connection that fails.
+                    let status = try? await calls.status(.init(), metadata: metadata, options: options)
+                    guard let trouble = status?.stateTrouble, !trouble.isEmpty else { continue }
+                    throw CommandFailure(ControlError.unrecorded(because: trouble).description)
+                }
+            }
+            defer { tasks.cancelAll() }
+            guard let response = try await tasks.next() else { throw CancellationError() }
+            return response
+        }
     }
 }

@@ -5,6 +5,19 @@ import StateStore
 package import TaskModel
 package import Wire
 
+extension Limits {
+    /// How long an operator's call of a service waits before it asks whether the state can be stored.
+    package static let storeTroublePatience = Interval.seconds(2)
+}
+
+extension ControlError {
+    package static func unrecorded(because trouble: String) -> ControlError {
+        .failed(
+            "the scheduler cannot store its state: \(trouble). It answers, and stores the changes that were "
+                + "asked for, as soon as it can")
+    }
+}
+
 /// The state of a scheduler in one turn.
 package struct ClusterSample: Sendable {
     package let status: ClusterStatus
@@ -65,9 +78,26 @@ extension SchedulerControl {
         let guest = try await guest()
         try await guest.send(
             ServiceCall(request: 1, service: service, verb: verb, name: name, arguments: arguments))
-        let reply = await guest.replies.first { _ in true }
+        let answer = await withTaskGroup(of: Result<NeutralValue, ControlError>.self) { tasks in
+            tasks.addTask {
+                for await reply in guest.replies { return .success(reply.value) }
+                return .failure(.standby)
+            }
+            tasks.addTask { .failure(await self.waitForTroubleOfStore()) }
+            defer { tasks.cancelAll() }
+            return await tasks.next() ?? .failure(.stopped)
+        }
         await guest.close()
-        guard let reply else { throw .standby }
-        return reply.value
+        return try answer.get()
+    }
+
+    /// A reply waits until all earlier changes are stored, which on a full disk they may never be.
+    private func waitForTroubleOfStore() async -> ControlError {
+        while (try? await Task.sleep(for: .nanoseconds(Limits.storeTroublePatience.nanoseconds))) != nil {
+            if let trouble = try? await askAnyRole({ .success($0.leadership.trouble) }) {
+                return .unrecorded(because: trouble)
+            }
+        }
+        return .stopped
     }
 }
