@@ -41,6 +41,8 @@ package actor ClusterMonitor: Service {
     private(set) var history: MetricHistory
     private(set) var queues: [ServiceRow] = []
     private(set) var caches: [ServiceRow] = []
+    /// The numbers of all jobs by their states; nil while no service is in use.
+    private(set) var jobTotals: ServiceRow?
     private var jobMetrics: [Metric] = []
     private var lostWorkers: [SessionID: (name: String, at: Microseconds)] = [:]
     /// The kinds of things that have been reported as too many for the metrics.
@@ -132,12 +134,17 @@ package actor ClusterMonitor: Service {
                     ServiceRow.init)
                 let memory = try await control.listing(of: "jobs", verb: "list_memory").map(ServiceRow.init)
                 let schedules = try await control.listing(of: "schedules").map(ServiceRow.init)
-                jobMetrics = functions.jobMetrics + memory.brokerMetrics + schedules.scheduleMetrics
-                warnOfOmitted("functions of jobs", count: functions.count, limit: Limits.watchedQueuesMax)
+                jobTotals = try await control.listing(of: "jobs", verb: "list_totals").map(ServiceRow.init)
+                    .first
+                jobMetrics =
+                    functions.jobMetrics(totals: jobTotals) + memory.brokerMetrics + schedules.scheduleMetrics
                 warnOfOmitted("queues", count: queues.count, limit: Limits.watchedQueuesMax)
                 warnOfOmitted("schedules", count: schedules.count, limit: Limits.watchedQueuesMax)
             } catch {
-                if error != .busy { (queues, caches, jobMetrics) = ([], [], []) }
+                // A full disk must not resolve the alerts about jobs and queues.
+                if error == .standby || error == .stopped {
+                    (queues, caches, jobMetrics, jobTotals) = ([], [], [], nil)
+                }
             }
             try await clock.sleep(period: .second)
         }

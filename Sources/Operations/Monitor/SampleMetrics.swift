@@ -101,6 +101,8 @@ extension ClusterSample {
 }
 
 extension ServiceRow {
+    static let jobStates = ["scheduled", "waiting", "running", "succeeded", "failed", "cancelled"]
+
     fileprivate var name: String { text("name") ?? "" }
 
     fileprivate func figure(_ key: String) -> Double { Double(number(key) ?? 0) }
@@ -122,15 +124,24 @@ extension [ServiceRow] {
         }
     }
 
-    /// Functions with failed jobs come first, so that the limit hides none from the alert.
-    var jobMetrics: [Metric] {
+    /// Functions with failed jobs come first. Those beyond the limit share the name "(other)", so that sums
+    /// and the alert miss no job.
+    func jobMetrics(totals: ServiceRow?) -> [Metric] {
+        let states = ServiceRow.jobStates
         let ordered = filter { $0.figure("failed") > 0 } + filter { $0.figure("failed") == 0 }
-        return ordered.prefix(Limits.watchedQueuesMax).flatMap { row -> [Metric] in
-            let jobs = ["scheduled", "waiting", "running", "succeeded", "failed", "cancelled"].map {
+        let watched = ordered.prefix(Limits.watchedQueuesMax)
+        let metrics = watched.flatMap { row -> [Metric] in
+            let jobs = states.map {
                 Metric.gauge("isthmus_jobs", row.figure($0), ["function": row.name, "state": $0])
             }
             return jobs + [.flag("isthmus_jobs_paused", row.flag("paused"), ["function": row.name])]
         }
+        guard let totals, totals.figure("functions") > Double(Limits.watchedQueuesMax) else { return metrics }
+        let others = states.map { state -> Metric in
+            let rest: Double = watched.reduce(totals.figure(state)) { $0 - $1.figure(state) }
+            return Metric.gauge("isthmus_jobs", Swift.max(rest, 0), ["function": "(other)", "state": state])
+        }
+        return metrics + others
     }
 
     var brokerMetrics: [Metric] {

@@ -8,13 +8,31 @@ const dialog = document.body.appendChild(document.createElement("dialog"));
 dialog.setAttribute("aria-labelledby", "question");
 
 /**
+ * @typedef {object} Request
+ * @property {string} question
+ * @property {string} [effect]
+ * @property {*} [details] what stands between the effect and the buttons
+ * @property {string} [action]
+ * @property {Object<string, object>} [answers] the action's arguments, by the titles of their buttons
+ * @property {(reply: object, params: object) => ?Request} [sequel] what to show when the action is done
+ */
+
+/** A question that arrives late must not replace a newer one, or open a dialog that was closed. */
+let shown;
+
+/**
  * A read-only token gets no button.
  * @param {string} label
- * @param {{action: string, question: string, effect: string, answers: Object<string, object>}} request
- *   `answers` has the action's arguments by the titles of the buttons that send them.
+ * @param {Request | () => Promise<Request>} request a function if the question needs an answer of the server
  */
 export function actionButton(label, request) {
-    return !offered.is_read_only && h("button", { onclick: () => ask(request) }, label);
+    function onclick() {
+        if (typeof request !== "function") return ask(request);
+        const waiting = { question: `${label}…` };
+        ask(waiting);
+        follow(waiting, request());
+    }
+    return !offered.is_read_only && h("button", { onclick }, label);
 }
 
 /**
@@ -32,19 +50,33 @@ export function pauseButton(of, { name, paused }, effect) {
     });
 }
 
-function ask(request, error) {
-    const send = (params) =>
-        post(request.action, params).then(() => dialog.close(), (error) => ask(request, error));
-    const answer = ([title, params]) => h("button.primary", { onclick: () => send(params) }, title);
+/** Shows the request that follows, or the error. Without either, it closes the dialog. */
+function follow(request, next) {
+    const isShown = () => dialog.open && shown === request;
+    next.then(
+        (sequel) => isShown() && (sequel ? ask(sequel) : dialog.close()),
+        (error) => (isShown() || request.action && !dialog.open) && ask(request, { error }),
+    );
+}
+
+function ask(request, { error, isBusy } = {}) {
+    shown = request;
+    function send(params) {
+        ask(request, { isBusy: true });
+        follow(request, post(request.action, params).then((reply) => request.sequel?.(reply, params)));
+    }
+    const answer = ([title, params]) =>
+        h("button.primary", { disabled: isBusy && "", onclick: () => send(params) }, title);
     patch(
         dialog,
         h("h2", { id: "question" }, request.question),
         h("p.muted", request.effect),
+        h(".notices", request.details),
         h("div", { role: "alert" }, error && notice("bad", "That did not work", error.message)),
         h(
             ".tools",
             h("button", { onclick: () => dialog.close() }, "Back"),
-            Object.entries(request.answers).map(answer),
+            Object.entries(request.answers ?? {}).map(answer),
         ),
     );
     if (!dialog.open) dialog.showModal();

@@ -22,5 +22,6 @@ export function route() {
 /** Changes parameters of the present panel, without a step in the browser's history. */
 export function choose(changes) {
     const { name, params } = route();
-    location.replace(href(name, { ...params, ...changes }));
+    // Another choice has other rows, so its listing begins at the top.
+    location.replace(href(name, { ...params, before: "", ...changes }));
 }

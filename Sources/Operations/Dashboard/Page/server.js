@@ -51,6 +51,10 @@ export async function signIn() {
     stored(TOKEN, token);
 }
 
+export async function get(view, params) {
+    return (await request(query(`api/${view}`, params))).json();
+}
+
 export async function post(action, params) {
     return (await request(query(`api/${action}`, params), { method: "POST" })).json();
 }

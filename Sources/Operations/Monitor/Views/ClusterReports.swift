@@ -20,8 +20,14 @@ package struct OverviewReport: Codable, Sendable {
     package let residentBytes: UInt64
     /// The rules that fire and are not silenced.
     package let alerts: [AlertsReport.Rule]
+    /// The numbers of jobs by their states. An older scheduler has none.
+    package let jobs: [String: Int64]?
 
-    init(_ sample: ClusterSample, _ ledger: TaskLedger, _ engine: AlertEngine, now: Microseconds) {
+    init(
+        _ sample: ClusterSample, _ ledger: TaskLedger, _ engine: AlertEngine, jobs totals: ServiceRow?,
+        now: Microseconds
+    ) {
+        jobs = Dictionary(uniqueKeysWithValues: ServiceRow.jobStates.map { ($0, totals?.number($0) ?? 0) })
         let (status, tasks) = (sample.status, sample.status.tasks)
         (name, version, durability) = (status.name, status.version, sample.durability.rawValue)
         (isLeader, isStopping, stateTrouble) = (sample.isLeader, status.stopping, status.stateTrouble)

@@ -12,7 +12,8 @@ extension ClusterMonitor {
     package nonisolated var views: [View] {
         [
             view("overview") { monitor, sample, _ in
-                OverviewReport(sample, monitor.ledger, monitor.alerts, now: monitor.clock.now)
+                OverviewReport(
+                    sample, monitor.ledger, monitor.alerts, jobs: monitor.jobTotals, now: monitor.clock.now)
             },
             view("workers") { monitor, sample, _ in WorkersReport(sample, monitor.roster) },
             view("backends") { _, sample, _ in ["backends": sample.backends.map(\.row)] },

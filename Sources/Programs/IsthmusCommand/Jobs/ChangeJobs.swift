@@ -3,7 +3,7 @@ internal import Inspection
 internal import LocalCluster
 internal import Wire
 
-/// The jobs that `retry`, `cancel` or `delete` means.
+/// The jobs that `retry`, `run-now`, `cancel` or `delete` means.
 struct ChosenJobs: ParsableArguments {
     @Argument(help: "Ids of jobs, as `isthmus jobs` prints them. Without any, give a filter or --all.")
     var jobs: [String] = []
@@ -32,12 +32,7 @@ struct ChosenJobs: ParsableArguments {
                     .result
                 if step == .null { skipped[CommandFailure.unknownJobText(name), default: 0] += 1 }
                 changed += ServiceRow(step).number("changed") ?? 0
-                if case .map(let reasons)? = step["skipped"] {
-                    for reason in reasons {
-                        guard case .int(let count) = reason.value else { continue }
-                        skipped[reason.key.string ?? "", default: 0] += count
-                    }
-                }
+                skipped.merge(step.skippedJobs, uniquingKeysWith: +)
                 let next = ServiceRow(step).number("next")
                 arguments["until"] = step["until"]
                 arguments["after"] = next.map { NeutralValue.int($0) }
@@ -57,6 +52,18 @@ struct ChosenJobs: ParsableArguments {
     }
 }
 
+extension NeutralValue {
+    /// Of the answer to one step of a change: the numbers of the skipped jobs, by the reasons.
+    var skippedJobs: [String: Int64] {
+        guard case .map(let reasons)? = self["skipped"] else { return [:] }
+        var counts: [String: Int64] = [:]
+        for reason in reasons {
+            if case .int(let count) = reason.value { counts[reason.key.string ?? ""] = count }
+        }
+        return counts
+    }
+}
+
 /// `isthmus jobs retry`
 struct RetryJobs: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -68,6 +75,17 @@ struct RetryJobs: AsyncParsableCommand {
     @Flag(help: "Also retry jobs that are not idempotent, and may have done their work.") var force = false
 
     func run() async throws { try await chosen.change("retry", ["force": .bool(force)], done: "retried") }
+}
+
+/// `isthmus jobs run-now`
+struct RunJobsNow: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "run-now", abstract: "End the wait of jobs that are delayed, snoozed or in backoff.",
+        discussion: "Their rates, limits and pauses still apply. Other jobs stay as they are.")
+
+    @OptionGroup var chosen: ChosenJobs
+
+    func run() async throws { try await chosen.change("run_now", done: "advanced") }
 }
 
 /// `isthmus jobs cancel`
@@ -108,6 +126,8 @@ struct ChosenFunction: ParsableArguments {
         try await cluster.setPaused(isPaused, "jobs", function, noun: "the function", json: json)
         guard isPaused, !json else { return }
         let known = ServiceRow.all(in: try await cluster.ask("jobs", "list_functions", "").result)
+        // Of very many functions, the listing may lack this one.
+        guard known.count < ListJobs.rowsPerCall else { return }
         let states = JobFilterOptions.State.allCases.map(\.rawValue)
         if known.contains(where: { row in row.text("name") == function && states.allSatisfy { row[$0] == "0" }
         }) {

@@ -6,9 +6,13 @@ internal import Wire
 enum JobViews {
     /// The page asks every second.
     private static let outputBytesMax = 64 << 10
+    private static let changeParameters = ["do", "id", "until", "as_of", "force", "may_skip"]
+    private static let verbs = [
+        "retry": "retry", "cancel": "cancel_many", "delete": "delete", "run_now": "run_now",
+    ]
 
     static func all(of control: SchedulerControl) -> [View] {
-        let filters = ["state", "function", "error"]
+        let filters = ["state", "function", "error", "key", "search", "error_group"]
         return [
             View("jobs", parameters: filters + ["before", "limit"]) { given in
                 let limit = try given.number("limit", in: 1...1_000, or: 100)
@@ -27,6 +31,16 @@ enum JobViews {
                 let next = functions.isEmpty ? nil : before
                 return ["functions": functions, "jobs": jobs, "next_page": next] as JSONObject
             },
+            View("job_counts", parameters: filters + ["limit"]) { given in
+                let limit = NeutralValue(try given.number("limit", in: 0...1_000, or: 100))
+                // A service that nobody uses is not woken for this.
+                guard let totals = try await control.listing(of: "jobs", verb: "list_totals").first else {
+                    return ["all": nil, "matching": nil] as JSONObject
+                }
+                let arguments = pairs(filters, given) + [("limit", limit)]
+                let matching = try await call(control, "jobs", "list_counts", "", arguments)
+                return ["all": ServiceRow(totals), "matching": matching] as JSONObject
+            },
             View("job", parameters: ["id"]) { given in
                 let tail = [("tail", NeutralValue(outputBytesMax))]
                 // At the top, its `error` would look like that of the view.
@@ -35,7 +49,7 @@ enum JobViews {
             View("schedules") { _ in
                 ["schedules": try await control.listing(of: "schedules").map(ServiceRow.init)]
             },
-            View("change_jobs", parameters: ["do", "id"] + filters, isAction: true) { given in
+            View("change_jobs", parameters: changeParameters + filters, isAction: true) { given in
                 try await changeJobs(control, given, filter: pairs(filters, given))
             },
             View("pause", parameters: ["do", "of", "name"], isAction: true) { given in
@@ -56,27 +70,40 @@ enum JobViews {
     private static func changeJobs(
         _ control: SchedulerControl, _ given: ViewArguments, filter: [(String, NeutralValue)]
     ) async throws -> JSONObject {
-        guard
-            let verb = ["retry": "retry", "cancel": "cancel_many", "delete": "delete"][try given.text("do")],
-            (given["id"] == nil) != filter.isEmpty
-        else { throw ViewFailure(.invalid, "`do` is retry, cancel or delete, with either `id` or a filter") }
+        guard let verb = verbs[try given.text("do")], (given["id"] == nil) != filter.isEmpty else {
+            throw ViewFailure(
+                .invalid, "`do` is retry, cancel, delete or run_now, with either `id` or a filter")
+        }
         // The service would take this name for all jobs.
         if given["id"] == "*" { throw ViewFailure(.notFound, "there is no job \"*\"") }
-        var (changed, place, reasons) = (Int64(0), [(String, NeutralValue)](), Set<String>())
-        repeat {
-            let step = try await value(control, "jobs", verb, given["id"] ?? "*", filter + place)
+        let maySkip = try flag("may_skip", given)
+        var arguments = Dictionary(uniqueKeysWithValues: filter)
+        for name in ["until", "as_of"] where given[name] != nil {
+            arguments[name] = NeutralValue(try given.number(name, in: 0...Int.max, or: 0))
+        }
+        if try flag("force", given) { arguments["force"] = .bool(true) }
+        var changed: Int64 = 0
+        var skipped: [String: Int64] = [:]
+        while true {
+            let step = try await value(control, "jobs", verb, given["id"] ?? "*", arguments.map { ($0, $1) })
             changed += ServiceRow(step).number("changed") ?? 0
-            if case .map(let skipped)? = step["skipped"] {
-                reasons.formUnion(skipped.compactMap(\.key.string))
-            }
+            skipped.merge(step.skippedJobs, uniquingKeysWith: +)
             guard let next = ServiceRow(step).number("next") else { break }
-            place = [("after", .int(next)), ("until", step["until"] ?? .null)]
-        } while true
-        guard reasons.isEmpty else {
-            let why = reasons.sorted().joined(separator: "; ")
+            arguments["after"] = .int(next)
+            arguments["until"] = step["until"]
+        }
+        guard maySkip || skipped.isEmpty else {
+            let why = skipped.keys.sorted().joined(separator: "; ")
             throw ViewFailure(.invalid, "\(changed) jobs were changed, and others were skipped: \(why)")
         }
-        return ["changed": changed]
+        return maySkip ? ["changed": changed, "skipped": skipped] : ["changed": changed]
+    }
+
+    private static func flag(_ name: String, _ given: ViewArguments) throws(ViewFailure) -> Bool {
+        guard let flag = Bool(given[name] ?? "false") else {
+            throw ViewFailure(.invalid, "`\(name)` is true or false")
+        }
+        return flag
     }
 
     private static func pairs(_ names: [String], _ given: ViewArguments) -> [(String, NeutralValue)] {

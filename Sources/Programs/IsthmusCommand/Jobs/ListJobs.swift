@@ -10,7 +10,10 @@ struct ListJobs: AsyncParsableCommand {
         discussion: "Without a filter, it begins with the numbers of each function's jobs.")
 
     @OptionGroup var filter: JobFilterOptions
-    @Flag(help: "Count all failed jobs by function and error. Numbers in errors make no difference.")
+    @Flag(
+        help:
+            "Count all failed jobs by function and error. Of the numbers in errors, only an HTTP status makes a difference."
+    )
     var byError = false
     @Flag(help: "Show their arguments too. This needs a client's access, and a worker for pickled ones.")
     var arguments = false
@@ -24,7 +27,8 @@ struct ListJobs: AsyncParsableCommand {
     @OptionGroup var connection: ClientOptions
     @OptionGroup var watch: WatchOptions
 
-    private static let rowsPerCall = 1_000
+    /// The most jobs, and the most functions, that one reply has.
+    static let rowsPerCall = 1_000
     private static let textWidth = 100
 
     func validate() throws {
@@ -61,29 +65,41 @@ struct ListJobs: AsyncParsableCommand {
         var jobs: [ServiceRow] = []
         let next = try await scan(filter, most: limit) { jobs.append($0) }
         let all = ServiceRow.all(in: try await cluster.ask("jobs", "list_functions", "").result)
+        var functionCount = Int64(all.count)
+        if all.count >= Self.rowsPerCall {
+            let totals = ServiceRow.all(in: try await cluster.ask("jobs", "list_totals", "").result)
+            functionCount = max(functionCount, totals.first?.number("functions") ?? 0)
+        }
         var calls: [JobArguments] = []
         if arguments { calls = try await JobArguments.of(jobs, connection, cluster) }
         if json {
             let byID = Dictionary(zip(jobs.map { $0["id"] }, calls.map(\.json))) { first, _ in first }
             let report: JSONObject = [
                 "functions": all, "jobs": jobs, "arguments": arguments ? byID : nil, "next_page": next,
+                "function_count": functionCount,
             ]
             return try JSONOutput.show(report, keepsKeys: true)
         }
         var columns: [Table.Column] = [
             .text("JOB"), .text("STATE"), .text("FUNCTION"), .number("ATTEMPT"), .text("DUE"), .text("ENDED"),
         ]
+        let hasKeys = jobs.contains { !$0["key"].isEmpty }
+        if hasKeys { columns.append(.text("KEY")) }
         if arguments { columns.append(.text("ARGUMENTS")) }
         var table = Table(columns + [.text("ERROR")])
         for (place, job) in jobs.enumerated() {
             var cells = [
                 job["id"], job["state"], job["path"], job["attempt"], job.time("due"), job.time("ended"),
             ]
+            if hasKeys { cells.append(Self.shortened(job["key"])) }
             if arguments { cells.append(Self.shortened(calls[place].text)) }
             table.add(cells + [Self.shortened(job["error"])])
         }
         let tables = filter.isEmpty && before == nil ? [Self.table(of: all), table] : [table]
         try Table.show(tables, or: filter.isEmpty ? "there is no job" : "no job passes the filter")
+        if tables.count > 1, functionCount > Int64(all.count) {
+            try Screen.show("\nonly \(all.count) of \(functionCount) functions are shown: use --function\n")
+        }
         if let next { try Screen.show("\nthere may be more: add --before \(next), or raise --limit\n") }
     }
 
@@ -100,20 +116,19 @@ struct ListJobs: AsyncParsableCommand {
         var (failed, groups) = (filter, [[String]: (count: Int, example: ServiceRow)]())
         failed.state = .failed
         _ = try await scan(failed, most: .max) { job in
-            let words = job["error"].split(whereSeparator: \.isWhitespace)
-            let form = words.map {
-                $0.contains(where: \.isNumber) && !$0.hasSuffix("Error:") ? "" : String($0)
-            }
-            groups[[job["path"]] + form, default: (0, job)].count += 1
+            // An older scheduler names no groups.
+            groups[[job["path"], job.text("error_group") ?? job["error"]], default: (0, job)].count += 1
         }
         let ordered = groups.values.sorted { ($0.count, $0.example["id"]) > ($1.count, $1.example["id"]) }
         if json {
             let rows: [JSONObject] = ordered.map { ["count": $0.count, "example": $0.example] }
             return try JSONOutput.show(["errors": rows])
         }
-        var table = Table([.number("JOBS"), .text("FUNCTION"), .text("FOR EXAMPLE"), .text("ERROR")])
+        var table = Table([
+            .number("JOBS"), .text("FUNCTION"), .text("FOR EXAMPLE"), .text("GROUP"), .text("ERROR"),
+        ])
         for (count, job) in ordered.prefix(limit) {
-            table.add(["\(count)", job["path"], job["id"], Self.shortened(job["error"])])
+            table.add(["\(count)", job["path"], job["id"], job["error_group"], Self.shortened(job["error"])])
         }
         try Table.show([table], or: "no failed job passes the filter")
         if ordered.count > limit { try Screen.show("\nthere are \(ordered.count) errors: raise --limit\n") }

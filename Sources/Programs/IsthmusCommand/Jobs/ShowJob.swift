@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import FoundationEssentials
 internal import Inspection
 internal import Isthmus
 internal import LocalCluster
@@ -39,7 +40,8 @@ struct ShowJob: AsyncParsableCommand {
         let total = job["total"].isEmpty ? "" : " of \(job["total"])"
         let facts: [(String, String)] = [
             (state == "failed" ? "error" : "because", job["error"]), ("arguments", arguments ?? ""),
-            ("key", job["key"]), ("enqueued", job.time("enqueued")), ("due", job.time("due")),
+            ("key", job["key"]), ("limit", job["limit"]),
+            ("enqueued", job.time("enqueued")), ("due", job.time("due")),
             ("ended", job.time("ended")), ("kept until", job.time("expires")), ("task", job["task"]),
             ("progress", job["done"].isEmpty ? "" : "\(job["done"])\(total) \(job["message"])"),
         ]
@@ -50,6 +52,10 @@ struct ShowJob: AsyncParsableCommand {
                 "  `isthmus output \(id)` shows its output, and `isthmus jobs retry \(id)` runs it again")
         } else if state == "failed" {
             lines.append("  it cannot be retried, because an earlier release has not kept its arguments")
+        }
+        let now = Int64(Date.now.timeIntervalSince1970 * 1e6)
+        if state == "scheduled" || state == "waiting" && job.number("due") ?? 0 > now {
+            lines.append("  `isthmus jobs run-now \(id)` ends its wait")
         }
         return lines.map { $0 + "\n" }.joined()
     }

@@ -8,7 +8,7 @@ internal import Wire
 /// `isthmus jobs`
 struct Jobs: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "List the jobs, and show, retry, cancel, delete or pause them.",
+        abstract: "List the jobs, and show, retry, run, cancel, delete or pause them.",
         discussion: """
             isthmus jobs --state failed --function shop:invoice --since 12h
             isthmus jobs retry --state failed --function shop:invoice
@@ -16,8 +16,8 @@ struct Jobs: AsyncParsableCommand {
             Times are shown in UTC.
             """,
         subcommands: [
-            ListJobs.self, ShowJob.self, RetryJobs.self, CancelJobs.self, DeleteJobs.self, PauseJobs.self,
-            ResumeJobs.self,
+            ListJobs.self, ShowJob.self, RetryJobs.self, RunJobsNow.self, CancelJobs.self, DeleteJobs.self,
+            PauseJobs.self, ResumeJobs.self,
         ], defaultSubcommand: ListJobs.self)
 }
 
@@ -37,16 +37,29 @@ struct JobFilterOptions: ParsableArguments {
     var since: String?
     @Option(help: ArgumentHelp("Only jobs whose error contains this.", valueName: "text"))
     var error: String?
+    @Option(help: ArgumentHelp("Only jobs with an error of this group of --by-error.", valueName: "group"))
+    var errorGroup: String?
+    @Option(help: "Only jobs with this key.") var key: String?
+    @Option(
+        help: ArgumentHelp(
+            "Only jobs with this id or key, or whose error contains this, as in the dashboard.",
+            valueName: "text"))
+    var search: String?
 
     func validate() throws {
         try OptionChecks.text(function, "--function", "a function, as `isthmus jobs` prints it")
         try OptionChecks.text(error, "--error", "a part of an error, as `isthmus jobs --by-error` prints it")
+        try OptionChecks.text(errorGroup, "--error-group", "a group, as `isthmus jobs --by-error` prints it")
+        try OptionChecks.text(key, "--key", "the key of a job")
+        try OptionChecks.text(search, "--search", "an id, a key or a part of an error")
         if let since, Interval(typed: since) == nil {
             throw ValidationError("--since \(OptionChecks.quoted(since)): give \(Interval.typedForms)")
         }
     }
 
-    var isEmpty: Bool { state == nil && function == nil && since == nil && error == nil }
+    var isEmpty: Bool {
+        state == nil && [function, since, error, errorGroup, key, search].allSatisfy { $0 == nil }
+    }
 
     /// - Parameter own: the other arguments of the verb.
     func arguments(_ own: [String: NeutralValue?] = [:]) -> NeutralValue {
@@ -54,6 +67,9 @@ struct JobFilterOptions: ParsableArguments {
         all["state"] = state.map { NeutralValue.string($0.rawValue) }
         all["function"] = function.map { NeutralValue.string($0) }
         all["error"] = error.map { NeutralValue.string($0) }
+        all["error_group"] = errorGroup.map { NeutralValue.string($0) }
+        all["key"] = key.map { NeutralValue.string($0) }
+        all["search"] = search.map { NeutralValue.string($0) }
         all["within_us"] = since.flatMap { Interval(typed: $0) }.map {
             NeutralValue.int($0.nanoseconds / 1_000)
         }

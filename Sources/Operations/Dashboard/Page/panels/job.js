@@ -1,7 +1,7 @@
 import { actionButton } from "../actions.js";
 import { h } from "../dom.js";
-import { count, moment } from "../format.js";
-import { badge, card, empty, facts, link, table } from "../parts.js";
+import { count, duration, moment } from "../format.js";
+import { badge, card, empty, facts, link, notice, table, withNote } from "../parts.js";
 import { query } from "../route.js";
 import { output, STREAMS } from "./task.js";
 
@@ -9,30 +9,56 @@ const TONES = { running: "info", succeeded: "good", failed: "bad" };
 
 export const stateBadge = ({ state }) => badge(state, TONES[state]);
 
-export function changeButtons({ id, path, state, ended_us }) {
-    const button = (label, effect) =>
-        actionButton(label, {
+/** By the argument `do` of `change_jobs`: the label of its button, and its effect on one job. */
+export const CHANGES = {
+    retry: ["Retry", "runs again with its arguments, and has all its retries"],
+    run_now: ["Run now", "starts as soon as its rate, its limit and a pause allow"],
+    cancel: ["Cancel", "does not start, or is stopped"],
+    delete: ["Delete", "is gone for good, with its arguments, errors and result"],
+};
+/** The label with its object, as in "Run 3 jobs now". */
+export const phrase = (change, object) => CHANGES[change][0].replace(/^\w+/, (verb) => `${verb} ${object}`);
+export const NOT_IDEMPOTENT = "may have done its work before it ended, and a retry would do it again";
+
+/** Whether it is delayed, snoozed or in backoff. */
+const isEarly = ({ state, due_us }, now) => state === "scheduled" || state === "waiting" && due_us > now;
+
+/** @param {number} now the scheduler's time */
+export function due(job, now) {
+    if (!isEarly(job, now)) return moment(job.due_us);
+    const seconds = Math.max(1, Math.ceil((job.due_us - now) / 1e6));
+    return withNote(moment(job.due_us), `in ${duration(seconds * 1e6)}`);
+}
+
+export function changeButtons(job, now) {
+    function button(change) {
+        const [label, effect] = CHANGES[change];
+        return actionButton(label, {
             action: "change_jobs",
-            question: `${label} this job of ${path}?`,
-            effect,
-            answers: { [`${label} job`]: { do: label.toLowerCase(), id } },
+            question: `${phrase(change, `this job of ${job.path}`)}?`,
+            effect: `It ${effect}.`,
+            details: change === "retry" && job.idempotent === false &&
+                notice("warn", "This job is not idempotent", `It ${NOT_IDEMPOTENT}.`),
+            answers: { [phrase(change, "job")]: { do: change, id: job.id } },
         });
+    }
     return h(
         ".tools",
-        ["failed", "cancelled"].includes(state) && button("Retry", "It runs again, with all its retries."),
-        ended_us
-            ? button("Delete", "Its arguments, errors and result are gone for good.")
-            : button("Cancel", "It does not start, or is stopped."),
+        ["failed", "cancelled"].includes(job.state) && button("retry"),
+        isEarly(job, now) && button("run_now"),
+        button(job.ended_us ? "delete" : "cancel"),
     );
 }
 
-function render({ shown: { job } }) {
+function render({ shown: { job }, overview }) {
     const total = job.total == null ? "" : ` of ${count(job.total)}`;
     const about = facts({
         Id: h("code", job.id),
         Key: job.key,
+        Limit: job.limit,
         Enqueued: moment(job.enqueued_us),
-        Due: moment(job.due_us),
+        Due: due(job, overview.now_us),
+        Snoozes: job.snoozes > 0 && count(job.snoozes),
         Ended: moment(job.ended_us),
         "Kept until": moment(job.expires_us),
         Progress: job.done != null && `${count(job.done)}${total} ${job.message}`,
@@ -58,6 +84,6 @@ export default {
     title: "Job",
     parent: "jobs",
     views: ({ id }) => ({ shown: query("job", { id }) }),
-    tools: (_, { shown }) => shown && changeButtons(shown.job),
+    tools: (_, { shown, overview }) => shown && changeButtons(shown.job, overview?.now_us),
     render,
 };

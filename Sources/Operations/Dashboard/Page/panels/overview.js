@@ -18,7 +18,16 @@ const [ENDED, TASKS, SLOTS, BUSY, RUN, WAIT, MEMORY] = [
     "isthmus_scheduler_resident_bytes",
 ];
 
-function figures(now) {
+function jobsTile({ scheduled, waiting, running, failed }) {
+    return {
+        label: "Unfinished jobs",
+        value: count(scheduled + waiting + running),
+        note: h("span", { class: failed > 0 && "bad" }, `${count(failed)} failed`),
+        to: href("jobs", { state: failed > 0 ? "failed" : "" }),
+    };
+}
+
+function figures({ jobs, ...now }) {
     const tasks = (which) => href("tasks", { which });
     const rate = now.tasks_per_second;
     return tiles([
@@ -49,6 +58,7 @@ function figures(now) {
             tone: now.failed > 0 && "bad",
             to: tasks("failed"),
         },
+        ...Object.values(jobs).some(Boolean) ? [jobsTile(jobs)] : [],
     ]);
 }
 
