@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import Isthmus
 internal import LocalCluster
+internal import Posix
 
 /// Options of the commands that ask the scheduler as a client does, instead of through the control API.
 struct ClientOptions: ParsableArguments {
@@ -40,6 +41,13 @@ struct ClientOptions: ParsableArguments {
         } catch IsthmusError.connection(let text) {
             throw CommandFailure(text, code: .noCluster)
         }
+        // A client waits for the store without a deadline, so the person is told what it waits for.
+        let watch = Task { [scheduler] in
+            guard scheduler == nil else { return }
+            let trouble = try? await cluster.withCluster { try await $0.waitForTroubleOfStore() }
+            if let trouble { try? Screen.show(Array("isthmus: \(trouble)\n".utf8), on: .error) }
+        }
+        defer { watch.cancel() }
         do {
             let result = try await body(client)
             await client.close()

@@ -42,7 +42,18 @@ extension ControlOptions {
 }
 
 extension ClusterCalls {
-    /// Services do not answer while the state cannot be stored, as on a full disk. The status says why.
+    /// Services and batches do not answer while the state cannot be stored, as on a full disk. The status
+    /// says why.
+    func waitForTroubleOfStore() async throws -> String {
+        while true {
+            try await Task.sleep(for: .nanoseconds(Limits.storeTroublePatience.nanoseconds))
+            // The request that waits reports a connection that fails.
+            let status = try? await calls.status(.init(), metadata: metadata, options: options)
+            guard let trouble = status?.stateTrouble, !trouble.isEmpty else { continue }
+            return ControlError.unrecorded(because: trouble).description
+        }
+    }
+
     fileprivate func call(_ request: Isthmus_Broker_V1_CallRequest) async throws
         -> Isthmus_Broker_V1_CallResponse
     {
@@ -50,15 +61,7 @@ extension ClusterCalls {
             tasks.addTask {
                 try await services.call(request, metadata: metadata, options: ControlClient.serviceOptions)
             }
-            tasks.addTask {
-                while true {
-                    try await Task.sleep(for: .nanoseconds(Limits.storeTroublePatience.nanoseconds))
-                    // The call itself reports a connection that fails.
-                    let status = try? await calls.status(.init(), metadata: metadata, options: options)
-                    guard let trouble = status?.stateTrouble, !trouble.isEmpty else { continue }
-                    throw CommandFailure(ControlError.unrecorded(because: trouble).description)
-                }
-            }
+            tasks.addTask { throw CommandFailure(try await waitForTroubleOfStore()) }
             defer { tasks.cancelAll() }
             guard let response = try await tasks.next() else { throw CancellationError() }
             return response
