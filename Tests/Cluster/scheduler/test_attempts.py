@@ -166,6 +166,8 @@ def test_retry_on_names_the_error_that_the_caller_gets(
 def test_retry_on_says_what_it_cannot_match(client: isthmus.Client) -> None:
     with pytest.warns(RuntimeWarning, match="DeadlineExceeded, but a task that ends in this way is not"):
         client.options(retries=1, retry_on=(OSError, isthmus.DeadlineExceeded))
+    with pytest.warns(RuntimeWarning, match="retry_on but no retries"):
+        client.enqueue(abs, 1, retry_on=OSError)
     with pytest.raises(TypeError, match="classes or their names"):
         client.options(retries=1, retry_on="OSError, KeyError")
 

@@ -50,8 +50,8 @@ class Rate:
 class Limit:
     """A limit for `Client.enqueue`: at most `count` of the jobs whose limits have this `name` run at once.
 
-    The others take no slot while they wait. If their `count` differs, that of the most recently enqueued job
-    applies.
+    The others take no slot while they wait. They start in the order in which they became due, and a job that
+    waits for a retry lets them pass. If their `count` differs, each job starts by its own.
     """
 
     name: str

@@ -78,7 +78,7 @@ def _module_of(function: object) -> str:
 
 def checked_options(function: object, given: dict[str, Any]) -> TaskOptions:
     """The options of a job. Raises `TypeError` for those that it cannot have."""
-    options = TaskOptions().changed(given, "enqueue")
+    options = jobs.options_of(given, "enqueue")
     if isinstance(function, TaskFunction):
         options = function.merged_options(options)
     if options.cache:

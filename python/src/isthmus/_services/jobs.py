@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import logging
+import warnings
 import weakref
 from collections.abc import Callable
 from dataclasses import replace
@@ -31,6 +32,12 @@ from ..options import CONCURRENCY_MAX, SwiftFunction, TaskOptions
 from . import executors, limits
 
 _warned_of_initializer: Final[weakref.WeakSet[Engine]] = weakref.WeakSet()
+_DEFAULTS: Final = TaskOptions()
+
+
+def options_of(given: dict[str, Any], asked: str) -> TaskOptions:
+    """Checking options is a large part of an `enqueue`, so the defaults are checked only once."""
+    return _DEFAULTS.changed(given, asked) if given else _DEFAULTS
 
 
 def describe(
@@ -44,7 +51,7 @@ def describe(
     with_code: bool = True,
 ) -> tuple[dict[str, object], bytes]:
     """The arguments and the payloads of a call that defines a job. `asked` is the user's method."""
-    function, options = resolved(engine, function, TaskOptions().changed(task_options, asked))
+    function, options = resolved(engine, function, options_of(task_options, asked))
     if not callable(function):
         raise TypeError(f"{asked}() needs a function or swift(name), not {function!r}")
     if _is_generator(function):
@@ -72,6 +79,12 @@ def describe(
         options = tie.options
     if options.cache:
         raise TypeError(f"{asked}() drops the values of its tasks, so it cannot cache them: pass cache=False")
+    if options.retry_on and options.retries is None:
+        warnings.warn(
+            f"{asked}() has retry_on but no retries, so {name} is never retried: pass retries too",
+            RuntimeWarning,
+            stacklevel=1,
+        )
     options = _sharing(function, options, unfinished_max)
     size = sum(map(len, parts))
     if size > limits.MESSAGE_BYTES_MAX:

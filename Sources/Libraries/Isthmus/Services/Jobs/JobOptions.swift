@@ -86,7 +86,7 @@ extension ClusterJob {
         fileprivate let count: Int
 
         /// At most `count` of the jobs with this name run at once. The others take no slot while they wait.
-        /// The count of the job that was enqueued last applies to all.
+        /// They start in the order in which they became due, and a job that waits for a retry lets them pass.
         public init(_ name: String, _ count: Int = 1) {
             self.name = name
             self.count = count
