@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 import cluster_tasks as tasks
 
 import isthmus
@@ -53,3 +55,23 @@ def fail_at_gate(folder):
     tasks.append(folder / "log", str(attempt))
     tasks.wait_for_file(folder / str(attempt))
     raise ValueError(f"attempt {attempt}")
+
+
+def call_api(log, up):
+    tasks.append(log, repr(time.time()))
+    if not up.exists():
+        raise ConnectionError("the API is down")
+
+
+def throttled(log, snoozes, seconds):
+    tasks.append(log, str(isthmus.get_task().attempt))
+    if len(log.read_text().split()) <= snoozes:
+        raise isthmus.Snooze(seconds)
+    return "through"
+
+
+def edit(log, text, gate=None):
+    tasks.append(log, text)
+    if gate is not None:
+        tasks.wait_for_file(gate)
+    return text

@@ -14,7 +14,11 @@ import Testing
             status.state == .succeeded && status.done == 1 && status.total == 2 && status.message == "half")
         #expect(try #require(status.ended) >= soon)
         #expect(try await client.jobs(state: .succeeded).contains(status))
-        #expect(try await serviceCode { _ = try await client.job("none").status() } == .notFound)
+        for id in ["none", "", String(repeating: "x", count: 256)] {
+            #expect(try await serviceCode { _ = try await client.job(id).status() } == .notFound)
+            #expect(try await serviceCode { _ = try await client.job(id).result(as: Int.self) } == .notFound)
+            #expect(try await serviceCode { try await client.job(id).runNow() } == .notFound)
+        }
         #expect(try await serviceCode { try await client.job("*").delete() } == .notFound)
         #expect(try await serviceCode { try await client.job("*").retry() } == .notFound)
         #expect(try await serviceCode { try await client.findJobs(error: "").delete() } == .invalid)
