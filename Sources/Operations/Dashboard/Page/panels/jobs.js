@@ -14,11 +14,10 @@ const STATES = {
     failed: "Failed",
     cancelled: "Cancelled",
 };
-/** What can be done to all jobs in a state. */
+/** What can be done to all jobs in a state. The running ones are soon others than those that were shown. */
 const BULK_CHANGES = {
     scheduled: ["run_now", "cancel"],
     waiting: ["run_now", "cancel"],
-    running: ["cancel"],
     succeeded: ["delete"],
     failed: ["retry", "delete"],
     cancelled: ["retry", "delete"],
@@ -107,7 +106,7 @@ function errorsCard({ errors, states }, params) {
         state: "failed",
     });
     const columns = [
-        ["Jobs", (row) => link("jobs", chosen(row), count(row.count)), "number"],
+        ["Jobs", (row) => link("jobs", chosen(row), badge(plural(row.count, "job"), "bad"))],
         ["Function", (row) => row.example.path],
         ["Latest error", (row) => h(".clamped", row.example.error), "wide"],
         ["Time", (row) => moment(row.example.ended_us), "number"],
@@ -123,14 +122,14 @@ function errorsCard({ errors, states }, params) {
 }
 
 function jobsCard({ jobs, next_page }, total, now, params) {
+    // The row says as much about a job in backoff, and has room for little more than the error itself.
+    const error = (job) => h(".clamped", job.error?.replace(/^attempt \d+ has failed, and is retried: /, ""));
     const columns = [
         ["Job", (job) => withNote(link("job", { id: job.id }, job.path), h("code", job.id))],
         jobs.some((job) => job.key) && ["Key", (job) => h(".clamped.key", job.key)],
-        ["State", stateBadge],
-        jobs.some((job) => job.error) && ["Error", (job) => h(".clamped", job.error), "wide"],
-        ["Attempt", (job) => count(job.attempt), "number"],
-        ["Due", (job) => due(job, now), "number"],
-        ["Ended", (job) => moment(job.ended_us), "number"],
+        ["State", (job) => withNote(stateBadge(job), job.attempt > 0 && `attempt ${count(job.attempt)}`)],
+        jobs.some((job) => job.error) && ["Error", error, "wide"],
+        ["Due or ended", (job) => job.ended_us ? moment(job.ended_us) : due(job, now), "number"],
         ["", (job) => changeButtons(job, now), "number"],
     ];
     const chosen = { ...narrowing(params), state: params.state };
@@ -171,7 +170,7 @@ export default {
     tools: (params) => [
         filter("function", params.function),
         filter("error_group", params.error_group && "One error"),
-        searchBox("Search errors, ids and keys", params),
+        searchBox("Error, id or key", params),
         choice("Which jobs", "state", params.state ?? "", {
             "": "All",
             failed: STATES.failed,
