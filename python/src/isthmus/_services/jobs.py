@@ -79,12 +79,7 @@ def describe(
         options = tie.options
     if options.cache:
         raise TypeError(f"{asked}() drops the values of its tasks, so it cannot cache them: pass cache=False")
-    if options.retry_on and options.retries is None:
-        warnings.warn(
-            f"{asked}() has retry_on but no retries, so {name} is never retried: pass retries too",
-            RuntimeWarning,
-            stacklevel=1,
-        )
+    _warn_of_retry_on(options, asked, name)
     options = _sharing(function, options, unfinished_max)
     size = sum(map(len, parts))
     if size > limits.MESSAGE_BYTES_MAX:
@@ -108,6 +103,16 @@ def describe(
             arguments["code"] = True
             payloads.append(records.payload(wire.PICKLE, code))
     return arguments, b"".join(payloads)
+
+
+def _warn_of_retry_on(options: TaskOptions, asked: str, name: str) -> None:
+    """Other job queues retry by default, so their users give only the exceptions."""
+    if options.retry_on and options.retries is None:
+        warnings.warn(
+            f"{asked}() has retry_on but no retries, so {name} is never retried: pass retries too",
+            RuntimeWarning,
+            stacklevel=1,
+        )
 
 
 def warn_of_initializer(client: Owner, asked: str, job: dict[str, object]) -> None:
