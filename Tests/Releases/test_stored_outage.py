@@ -5,11 +5,12 @@ The backup was made while the scheduler ran, and while a worker was busy with a 
 
 from __future__ import annotations
 
+from datetime import timedelta
 from pathlib import Path
 
 import numpy as np
 import pytest
-from kit.cluster import DEADLINE_SECONDS
+from kit.cluster import DEADLINE_SECONDS, eventually
 from stored_kit import BATCHES, PYTHON, STORED, restored, temporary_cluster, title
 
 import isthmus
@@ -57,8 +58,17 @@ def check_as_stored(client: isthmus.Client, edition: str) -> dict[str, isthmus.J
     return jobs
 
 
+def end_backoff(job: isthmus.Job) -> None:
+    """The release has kept the time of the retry only in its memory. It follows from that of the error."""
+    (_, failed, _), *_ = job.details().errors
+    eventually(lambda: job.status().due - failed >= timedelta(hours=0.5), "the job has its due time")
+    job.run_now()
+
+
 def check_unfinished(client: isthmus.Client, edition: str, jobs: dict[str, isthmus.Job]) -> None:
+    end_backoff(jobs["backoff"])
     assert jobs["backoff"].result(DEADLINE_SECONDS) == 2
+    end_backoff(jobs["last retry"])
     # If it had all its retries again, it would now wait for an hour.
     with pytest.raises(ConnectionError, match="is gone"):
         jobs["last retry"].result(DEADLINE_SECONDS)
@@ -81,6 +91,7 @@ def check_pauses(client: isthmus.Client, edition: str, jobs: dict[str, isthmus.J
     paused = [jobs["paused"], jobs["paused in backoff"]]
     assert [(job.status().attempt, job.status().ended) for job in paused] == [(0, None), (1, None)]
     assert client.find_jobs(function=f"__main__:ship_{edition}").resume()
+    end_backoff(jobs["paused in backoff"])
     assert [job.result(DEADLINE_SECONDS) for job in paused] == [1, 2]
 
     orders = client.queue(f"{edition}-orders")

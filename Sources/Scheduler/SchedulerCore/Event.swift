@@ -41,9 +41,9 @@ package enum Event: Sendable, BitwiseCopyable {
     case taskAttached(TaskHandle)
     /// This open session has used all sequence numbers up to this one, although their tasks are gone.
     case sequencesSkipped(SessionHandle, upTo: UInt64)
-    /// The task continues the work of others: its attempts have higher numbers than this, and it has at most
-    /// so many retries. A number counts only for a task that has had no attempt.
-    case attemptsUsed(TaskHandle, upTo: UInt32, retriesLeft: UInt16)
+    /// The task, which has had no attempt, continues the work of others. Its attempts have higher numbers than
+    /// theirs, and it is placed as if their executors and workers had died with it.
+    case attemptsUsed(TaskHandle, upTo: UInt32, crashes: UInt8, deaths: UInt8)
     /// All records up to this number of `Action.record` are in the store.
     case recorded(upTo: UInt64)
     /// The session of a client has ended. All its tasks are dropped, each with a `forget` in this turn or a

@@ -124,8 +124,8 @@ package struct Scheduler: ~Copyable {
             pause(task.row, .forOriginal)
         case .sequencesSkipped(let session, let last):
             sessions[session.row].watermark = max(sessions[session.row].watermark, last)
-        case .attemptsUsed(let task, let last, let retriesLeft):
-            noteAttemptsUsed(of: task, upTo: last, retriesLeft: retriesLeft)
+        case .attemptsUsed(let task, let last, let crashes, let deaths):
+            noteAttemptsUsed(of: task, upTo: last, crashes: crashes, deaths: deaths)
         case .recorded(let number):
             recorded(upTo: number, now: now, into: &actions)
         case .workerDraining(let worker):

@@ -10,6 +10,8 @@ package import Wire
 package enum TaskEnd: Hashable, Sendable {
     case succeeded
     case failed(String)
+    /// It was cancelled before it had begun.
+    case cancelled(String)
     /// It was not started, and may work later: no worker can run it now.
     case notRun(String)
 }
@@ -171,18 +173,7 @@ package struct JobTable {
     }
 }
 
-/// For a service that opens and closes the sessions of its jobs itself, without a `JobTable`.
 extension Job {
-    package func copy(in session: SessionID, nextSequence: UInt64) throws(WireError) -> Job {
-        var change = Change("", "")
-        append(to: &change)
-        change.numbers[0] = session.number
-        var reader = ChangeReader(change)
-        let copy = try Job(reading: &reader)
-        copy.nextSequence = nextSequence
-        return copy
-    }
-
     /// The same function and code with the options of another job.
     package func copy(options: [UInt8]) -> Job {
         var change = Change("", "")
@@ -196,10 +187,8 @@ extension Job {
         return copy
     }
 
-    package func beginRun(_ sequence: UInt64, for subject: Int64) {
+    fileprivate func beginRun(_ sequence: UInt64, for subject: Int64) {
         runs[sequence] = subject
         nextSequence = max(nextSequence, sequence &+ 1)
     }
-
-    package func endRun(_ sequence: UInt64) { runs[sequence] = nil }
 }

@@ -12,7 +12,11 @@ package import Wire
 package enum ServiceEffect {
     case reply(ServiceReply, to: Caller)
     /// Submit this task, unless it exists. In any case, `taskEnded` must follow.
-    case run(Job, sequence: UInt64, arguments: EncodedValue, isRepeated: Bool)
+    case run(Job, TaskID, arguments: EncodedValue)
+    /// An earlier leader has made this task for a follower. `taskEnded` or `taskIsMissing` must follow.
+    case follow(TaskID)
+    /// The session gets only this part of a share of the slots.
+    case splitShare(SessionID, among: Int)
     /// Drop the outcome of a task of a job.
     case release(TaskID)
     /// Cancel a task of a job.
@@ -164,9 +168,13 @@ package final class ServiceHost {
     }
 
     /// Runs the task of a run that has been recorded.
-    /// - Parameter isRepeated: whether an earlier leader may have done so.
-    package func run(_ job: Job, sequence: UInt64, arguments: EncodedValue, isRepeated: Bool = false) {
-        hold(.run(job, sequence: sequence, arguments: arguments, isRepeated: isRepeated))
+    package func run(_ job: Job, sequence: UInt64, arguments: EncodedValue) {
+        run(job, as: TaskID(session: job.session, sequence: sequence), arguments: arguments)
+    }
+
+    /// The same in a session that several jobs with equal code share.
+    package func run(_ job: Job, as task: TaskID, arguments: EncodedValue) {
+        hold(.run(job, task, arguments: arguments))
     }
 
     /// Sends a message to the part of a service in a worker. It is lost if the session of the worker ends.

@@ -3,6 +3,32 @@ package import Wire
 
 /// The outcome of a task, in a form that outlasts the task.
 package struct KeptOutcome: Sendable {
+    /// What a plain task would have been started again for, besides its `retries`.
+    package enum Ending: Sendable {
+        case ordinary
+        /// The function asks to be called again after this time.
+        case snoozed(Microseconds)
+        /// Its executor has died.
+        case crashed
+        /// Its worker has died, and the task may be the cause.
+        case workerDied
+        case workerLeft
+        /// An earlier leader has made the task, and no worker has it.
+        case schedulerLost
+    }
+
+    /// The options `retries` and `backoff` of a task.
+    package struct Retries: Sendable {
+        package let count: Int64
+        /// The time before the retry with this number, from 1.
+        package let delay: @Sendable (Int64) -> Microseconds
+
+        package init(count: Int64, delay: @escaping @Sendable (Int64) -> Microseconds) {
+            self.count = count
+            self.delay = delay
+        }
+    }
+
     package let status: OutcomeStatus
     package let attempt: UInt32
     /// Why the task has no value, or why its value is not kept; otherwise empty.
@@ -11,43 +37,46 @@ package struct KeptOutcome: Sendable {
     package let record: [EncodedValue]
     /// Of a task without a value: its standard output, standard error, log and traceback.
     package var output: [EncodedValue] = []
+    package var ending = Ending.ordinary
+    /// Nil if they do not apply to this outcome.
+    package var retries: Retries?
 
     package init(_ status: OutcomeStatus, attempt: UInt32, problem: String, record: [EncodedValue]) {
         (self.status, self.attempt, self.problem, self.record) = (status, attempt, problem, record)
     }
 }
 
-/// What earlier tasks, or earlier leaders, have used up of the attempts of a task.
+/// What happened to the earlier tasks for the same work.
 package struct TaskPast: Sendable {
     package let attempts: UInt32
-    package let retriesLeft: UInt16
+    /// How often their executors and their workers have died.
+    package let crashes: UInt8
+    package let deaths: UInt8
 
-    package init(attempts: UInt32, retriesLeft: UInt16) {
-        (self.attempts, self.retriesLeft) = (attempts, retriesLeft)
+    package init(attempts: UInt32, crashes: UInt8, deaths: UInt8) {
+        self.attempts = attempts
+        self.crashes = crashes
+        self.deaths = deaths
     }
 }
 
-/// A service that needs to know more about its tasks than that they have ended.
+/// A service that decides itself whether work is tried again. Each of its tasks makes one attempt.
 package protocol TaskFollower: HostedService {
-    func follows(_ task: TaskID) -> Bool
-    /// The task is running, or may have run. It may be told twice, and as late as the end of the task.
-    func attemptStarted(_ attempt: AttemptID, _ host: ServiceHost)
+    /// Nil unless the task is one of its unfinished ones.
+    func template(of task: TaskID) -> Job?
     func past(of task: TaskID) -> TaskPast?
-    /// The attempt has ended without a value, and another one follows.
-    func attemptFailed(_ attempt: AttemptID, _ error: String, retriesLeft: UInt16, _ host: ServiceHost)
-    /// Whether the task has to end instead of beginning its next attempt. `taskWithdrawn` then follows.
-    func withdraws(_ task: TaskID, mayHaveBegun: Bool, _ host: ServiceHost) -> Bool
-    func taskWithdrawn(_ task: TaskID, _ host: ServiceHost)
+    /// The task is running, or may have run. It may be told twice, and as late as the end of the task. The
+    /// number is 0 if only an earlier leader has known it.
+    func attemptStarted(_ attempt: AttemptID, _ host: ServiceHost)
     /// It comes before `taskEnded`, unless the task was not run.
     func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost)
+    /// An earlier leader has not stored the task.
+    func taskIsMissing(_ task: TaskID, _ host: ServiceHost)
 }
 
 extension ServiceHost {
-    package func follower(of task: TaskID) -> (any TaskFollower)? { followers.first { $0.follows(task) } }
-
-    package func taskWithdrawn(_ task: TaskID) {
-        follower(of: task)?.taskWithdrawn(task, self)
-        hold(.release(task))
+    package func follower(of task: TaskID) -> (any TaskFollower)? {
+        followers.first { $0.template(of: task) != nil }
     }
 
     package func attemptStarted(_ attempt: AttemptID) {
@@ -55,13 +84,23 @@ extension ServiceHost {
     }
 
     /// The outcome is only made if a service wants it.
-    package func offerOutcome(of task: TaskID, _ outcome: () -> KeptOutcome) {
-        follower(of: task)?.keep(outcome(), of: task, self)
+    package func offerOutcome(of task: TaskID, _ outcome: (Job) -> KeptOutcome) {
+        for follower in followers {
+            if let job = follower.template(of: task) { return follower.keep(outcome(job), of: task, self) }
+        }
     }
+
+    package func taskIsMissing(_ task: TaskID) { follower(of: task)?.taskIsMissing(task, self) }
+
+    package func follow(restored task: TaskID) { hold(.follow(task)) }
 
     /// Its end is reported as usual. If the request comes too late, its start is.
     package func cancel(task: TaskID, _ scope: CancelScope) { hold(.cancel(task, scope)) }
 
-    /// Closes the session of a job that has no runs, and is in no `JobTable`.
-    package func close(job: Job) { hold(.closeJob(job.session)) }
+    package func splitShare(of session: SessionID, among count: Int) {
+        hold(.splitShare(session, among: count))
+    }
+
+    /// Closes a session that has no tasks, and is in no `JobTable`.
+    package func close(session: SessionID) { hold(.closeJob(session)) }
 }

@@ -69,6 +69,8 @@ final class EnqueuedJob: Waiting {
         var hasStarted = false
         /// Whether the task was cancelled, unless it has begun, so that the job gets another one.
         var isRecalled = false
+        /// Whether the job has got other code meanwhile.
+        var isOutdated = false
         /// When the job is due again because its arguments were replaced meanwhile; nil if they were not.
         var nextDue: Microseconds?
     }

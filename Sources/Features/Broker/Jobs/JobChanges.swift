@@ -155,7 +155,8 @@ extension Jobs {
         return .changed
     }
 
-    /// The job keeps its arguments and options. An attempt that has begun goes on with the old code.
+    /// The job keeps its arguments and options. An attempt that has begun goes on with the old code, and does
+    /// not use up a retry if it fails.
     private func update(_ job: EnqueuedJob, to code: JobDefinition, isNamed: Bool, _ host: ServiceHost)
         -> Verdict
     {
@@ -174,6 +175,8 @@ extension Jobs {
             }
             record(.define(name, code.template.copy(options: old.options)), host)
         }
+        // The same request may be made twice.
+        if job.definition?.name == name { return .changed }
         record(.update(definition: name), of: job, host)
         recall(job, host)
         return .changed

@@ -43,7 +43,7 @@ extension EnqueuedJob {
         } else if hasBegun {
             write(.begin(at: 0))
         }
-        if let run, run.isRecalled { write(.recall(nextDue: run.nextDue)) }
+        if let run, run.isRecalled { write(.recall(isOutdated: run.isOutdated, nextDue: run.nextDue)) }
         if progress.done >= 0 { write(.progress(progress)) }
         if isCancelled { write(.cancel) }
         guard let end else { return }

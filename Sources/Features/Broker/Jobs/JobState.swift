@@ -208,9 +208,10 @@ final class JobState {
             job.progress = EnqueuedJob.Progress()
             job.rank = job.rank ?? 0
             review(job)
-        case .recall(let nextDue):
+        case .recall(let isOutdated, let nextDue):
             job.run?.isRecalled = true
-            if let nextDue { job.run?.nextDue = nextDue }
+            job.run?.isOutdated = isOutdated
+            job.run?.nextDue = nextDue
         case .cancel: job.isCancelled = true
         case .update(let name):
             guard let definition = definitions[name] else { return false }
@@ -324,6 +325,7 @@ final class JobState {
         job.path = new.path
         job.rank = nil
         job.run?.isRecalled = true
+        job.run?.isOutdated = true
         guard job.end == nil, job.run == nil else { return }
         standAside(job)
         agenda.put(job, at: job.notBefore)

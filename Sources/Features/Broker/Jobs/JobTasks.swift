@@ -55,7 +55,7 @@ extension Jobs {
     /// Has its task end unless it has begun, so that the job waits for another one.
     func recall(_ job: EnqueuedJob, _ host: ServiceHost) {
         guard let run = job.run, !run.hasStarted else { return }
-        if !run.isRecalled { record(.recall(nextDue: nil), of: job, host) }
+        if !run.isRecalled { record(.recall(), of: job, host) }
         cancelTask(of: job, host)
     }
 
@@ -94,6 +94,8 @@ extension Jobs {
         guard job.definition?.isIdempotent == true else { return false }
         var past = job.past
         switch outcome.ending {
+        // The code that has failed is no longer that of the job.
+        case _ where job.run?.isOutdated == true: break
         case .crashed where past.crashes < Limits.executorCrashesMax: past.crashes += 1
         case .workerDied where past.deaths + 1 < Limits.workerLossesMax: past.deaths += 1
         case .workerLeft where past.absences < Limits.workerAbsencesMax: past.absences += 1

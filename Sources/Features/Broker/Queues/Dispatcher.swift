@@ -199,7 +199,7 @@ final class Dispatcher {
         case .succeeded:
             progress[name, default: Progress()].count(at: host.now)
             host.record(Change("remove", name, [id]), of: service)
-        case .failed(let why):
+        case .failed(let why), .cancelled(let why):
             progress[name, default: Progress()].count(at: host.now)
             // A dead letter stays in its queue, and must not be tried again and again without a pause.
             let due = host.now + Limits.servingPause

@@ -6,7 +6,9 @@
 //               missed, overlap, last task, last error
 //     tick      next, planned at, how many are skipped, then the ticks that run
 //     end       the job's session, the sequence number; text: the error, if the run has failed
-//     remove, pause
+//     drop      the same numbers, of a run that has not begun
+//     remove
+//     pause     its time, unless an earlier release has stored it
 //     resume    next, planned at, how many are skipped
 //     retired   a job that only waits for its runs. In a snapshot
 //     runs      the job's session, then the sequence number and the tick of each run. In a snapshot
@@ -22,8 +24,8 @@ final class Schedules: HostedService {
     /// The name for which each job was put, and the unfinished runs of all jobs of a name.
     private var names: [SessionID: String] = [:]
     private var running: [String: Int] = [:]
-    /// A schedule stays paused when it is put again, as programs do at each start.
-    private var paused: Set<String> = []
+    /// A schedule stays paused when it is put again, as programs do at each start. It has since when.
+    private var paused: [String: Microseconds] = [:]
 
     /// While the time is from the first of these to before the second, `decide` has nothing to do.
     private var earliestTime = Microseconds.min
@@ -40,6 +42,7 @@ final class Schedules: HostedService {
             _ = try call.arguments()
             let exists = schedules[call.name] != nil
             host.finish(call, .bool(exists), recording: exists ? Change("remove", call.name) : nil)
+            dropTicks(of: call.name, host)
         case "pause", "resume", "run":
             _ = try call.arguments()
             guard let schedule = schedules[call.name] else {
@@ -49,7 +52,7 @@ final class Schedules: HostedService {
             if call.verb == "run" { try runNow(schedule, call, host) } else { pause(schedule, call, host) }
         case "list":
             try host.list(call, names: schedules.keys) {
-                schedules[$0]?.describe($0, running: running[$0] ?? 0, isPaused: paused.contains($0))
+                schedules[$0]?.describe($0, running: running[$0] ?? 0, isPaused: paused[$0] != nil)
             }
         default: throw call.unknownVerb
         }
@@ -59,13 +62,24 @@ final class Schedules: HostedService {
 
     /// The ticks of a pause are skipped. Answers whether anything has changed.
     private func pause(_ schedule: Schedule, _ call: Call, _ host: ServiceHost) {
-        let isChange = paused.contains(call.name) != (call.verb == "pause")
-        var change = Change(call.verb, call.name)
+        let isChange = (paused[call.name] != nil) != (call.verb == "pause")
+        var change = Change(call.verb, call.name, [host.now])
         if call.verb == "resume" {
             let (skipped, next) = schedule.timing.skip(from: schedule.progress.next, to: host.now, keeping: 0)
             change.numbers = [next, skipped > 0 ? host.now : schedule.progress.plannedAt, skipped]
         }
         host.finish(call, .bool(isChange), recording: isChange ? change : nil)
+        dropTicks(of: call.name, host)
+    }
+
+    /// Cancels the ticks that have not begun, if the schedule is removed or was paused after them.
+    private func dropTicks(of name: String, _ host: ServiceHost) {
+        guard let last = schedules[name] == nil ? Microseconds.max : paused[name] else { return }
+        for job in table.all where names[job.session] == name {
+            for run in job.orderedRuns.reversed() where run.subject <= last {
+                host.cancel(task: TaskID(session: job.session, sequence: run.sequence), .unlessBegun)
+            }
+        }
     }
 
     /// A further tick, which does not move the others. Answers with the id of its task.
@@ -129,6 +143,7 @@ final class Schedules: HostedService {
 
     func leads(_ host: ServiceHost) {
         for job in table.all { run(job.orderedRuns.map(\.sequence), of: job, host) }
+        for name in running.keys.sorted() { dropTicks(of: name, host) }
         for (name, schedule) in schedules.sorted(by: { $0.key < $1.key }) {
             if let pause = schedule.pause { host.warn("zone of \(name)", "the schedule \(name): \(pause)") }
             let (planned, plannedAt) = (schedule.progress.next, schedule.progress.plannedAt)
@@ -154,7 +169,7 @@ final class Schedules: HostedService {
 
     private func dueTime(of schedule: Schedule, _ name: String) -> Microseconds {
         let waits =
-            paused.contains(name) || schedule.pause != nil || schedule.isHeldBack(running: running[name] ?? 0)
+            paused[name] != nil || schedule.pause != nil || schedule.isHeldBack(running: running[name] ?? 0)
         return waits ? .max : schedule.progress.next
     }
 
@@ -168,6 +183,7 @@ final class Schedules: HostedService {
         var change = Change("end", name, [task.session.number, Int64(bitPattern: task.sequence)])
         switch end {
         case .succeeded: break
+        case .cancelled: change.kind = "drop"
         case .failed(let why), .notRun(let why):
             let cut = String(String.UnicodeScalarView(why.unicodeScalars.prefix(Limits.reasonCharactersMax)))
             change.texts = ["task \(task) failed: \(cut)"]
@@ -190,11 +206,11 @@ final class Schedules: HostedService {
         case "retired": add(try Job(reading: &reader), name)
         case "remove":
             guard let old = schedules.removeValue(forKey: name) else { throw change.misfit }
-            paused.remove(name)
+            paused[name] = nil
             retire(old.job)
-        case "pause": paused.insert(name)
+        case "pause": paused[name] = change.numbers.first ?? 0
         case "tick", "resume":
-            if change.kind == "resume" { paused.remove(name) }
+            if change.kind == "resume" { paused[name] = nil }
             guard var schedule = schedules[name] else { throw change.misfit }
             try tick(&schedule, name, &reader)
             schedules[name] = schedule
@@ -203,7 +219,7 @@ final class Schedules: HostedService {
             while !reader.numbers.isEmpty {
                 begin(try reader.unsigned(), of: job, for: try reader.number(), name)
             }
-        case "end":
+        case "end", "drop":
             let (session, sequence) = (try reader.session(), try reader.unsigned())
             guard let job = table[session], job.runs[sequence] != nil, let count = running[name] else {
                 throw change.misfit
@@ -211,6 +227,11 @@ final class Schedules: HostedService {
             table.endRun(sequence, of: job)
             if table[session] == nil { names[session] = nil }
             running[name] = count == 1 ? nil : count - 1
+            // A schedule that was put with another timing has not counted the run.
+            if change.kind == "drop", schedules[name]?.progress.runs ?? 0 > 0 {
+                schedules[name]?.progress.runs -= 1
+                schedules[name]?.progress.skipped += 1
+            }
             guard let error = change.texts.first else { return }
             schedules[name]?.progress.failures += 1
             schedules[name]?.progress.lastError = error
@@ -248,7 +269,7 @@ final class Schedules: HostedService {
 
     func snapshot(_ write: (Change) -> Void) {
         for (name, schedule) in schedules.sorted(by: { $0.key < $1.key }) { write(schedule.change(of: name)) }
-        for name in paused.sorted() { write(Change("pause", name)) }
+        for (name, time) in paused.sorted(by: { $0.key < $1.key }) { write(Change("pause", name, [time])) }
         for job in table.all {
             guard let name = names[job.session], !job.runs.isEmpty else { continue }
             if job.isRetired {

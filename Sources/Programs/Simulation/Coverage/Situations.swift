@@ -30,7 +30,7 @@ enum FailoverSituation: UInt8, CaseIterable, BitwiseCopyable {
 enum ServiceSituation: UInt8, CaseIterable, BitwiseCopyable {
     case acknowledged, redelivered, deadLetter, served, queueFull, callCancelled, roomUsedUp
     case messageHeard, messageMissed, lockTaken, lockOfAttempt, counted, tickRan, tickSkipped, putAgain
-    case taskRefused, snapshotCompared, jobRan
+    case taskRefused, snapshotCompared, jobRan, jobRetried, jobSnoozed, jobReplaced
     // From here on, they need faults.
     case callRepeated, streamRepeated, returnedAfterLoss, holdingLost, holderAdopted, taskStartedAgain
 }

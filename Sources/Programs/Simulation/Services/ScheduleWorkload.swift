@@ -51,8 +51,13 @@ final class ScheduleWorkload: ServiceWorkload {
         guard service == "schedules" else { return }
         if change.kind == "put", firstTick == nil { firstTick = change.numbers[1] }
         if change.kind == "tick" { nextTick = change.numbers[0] }
-        guard change.kind == "end" else { return }
+        guard change.kind == "end" || change.kind == "drop" else { return }
         let task = TaskID(session: change.numbers[0], sequence: change.numbers[1])
+        if change.kind == "drop" {
+            world.expect(tasks.insert(task).inserted, "the run \(task) is dropped, and has begun")
+            ended.insert(task)
+            return
+        }
         world.expect(
             ended.insert(task).inserted && change.texts.isEmpty == owner.auditor.succeeded.contains(task),
             "the run \(task) ends twice, or otherwise than its task")

@@ -41,6 +41,8 @@ final class ServicesWorkload: Workload {
     private(set) lazy var auditor = ServiceAuditor(self)
     private(set) var parts: [any ServiceWorkload] = []
     private(set) var clients: [ServiceClient] = []
+    /// The tasks of jobs that end with a snooze.
+    var snoozes: [TaskID: Interval] = [:]
     /// The services that are used now. A wave with few of them tries each harder.
     private var active: [any ServiceWorkload] = []
     /// Whether the leader steps down when the next task has made its calls.
@@ -132,7 +134,8 @@ final class ServicesWorkload: Workload {
     override func begin(_ run: Run) {
         let (attempt, succeeds) = auditor.starts(run)
         run.isStubborn = world.random.happens(300)
-        run.after(world.upTo(world.setting.runTimeMax)) {
+        run.after(world.upTo(world.setting.runTimeMax)) { [self] in
+            if let delay = snoozes[run.id.task] { return run.snooze(for: delay) }
             run.finish(succeeds ? .value : .exception, .none, succeeds ? StoredValue(number: 0) : nil)
         }
         guard let attempt, !active.isEmpty else { return }

@@ -58,6 +58,15 @@ final class Run {
         executor?.finish(self, AttemptEnd(id, status, reason, value, ran: ran ?? worker.world.now - since))
     }
 
+    /// The function asks to be called again after this time.
+    func snooze(for delay: Interval) {
+        var end = AttemptEnd(id, .exception, .none, ran: worker.world.now - since)
+        let time = (0..<4).reversed().map { UInt8(truncatingIfNeeded: delay.wireMicroseconds >> (8 * $0)) }
+        // A neutral map with one key, and a number of 32 bits.
+        end.summary = [0x81, 0xa9] + Array("snooze_us".utf8) + [0xce] + time
+        executor?.finish(self, end)
+    }
+
     /// The constructor of an actor has returned, or a pool has started.
     func beginHosting() {
         isHosting = true

@@ -59,12 +59,13 @@ extension Scheduler {
         // A call of an actor cannot simply start again either: the later calls would overtake it.
         let mayStartAgain = row.flags.contains(.idempotent) && !shared.isCall(task)
         let hasRightValues = survivor.wasKnown || row.producers == .none || !mayStartAgain
-        guard hasRightValues, survivor.attempt > 0, survivor.attempt < row.attempt, canHold(row, on: worker)
-        else {
-            return false
-        }
+        // A task that is never repeated has had no later attempt, and may have begun with any number.
+        let isLatest = isNeverRepeated(task)
+        guard hasRightValues, survivor.attempt > 0, isLatest || survivor.attempt < row.attempt,
+            canHold(row, on: worker)
+        else { return false }
         pauses[survivor.task] = nil
-        takeover.adopt(survivor.task, insteadOf: row.attempt)
+        takeover.adopt(survivor.task, insteadOf: max(row.attempt, survivor.attempt))
         tasks[task].attempt = survivor.attempt
         if hasLargeValues(row) { tasks[task].flags.insert(.needsLargeValues) }
         sessions[row.session].remember(worker: worker)
@@ -122,7 +123,7 @@ extension Scheduler {
     /// A worker may have had the task, and will not report it.
     mutating func startAgain(_ task: TaskRow, now: Instant, into actions: inout [Action]) {
         if tasks[task].flags.contains(.idempotent) {
-            becomeReady(task, now: now)
+            resume(restored: task, now: now, into: &actions)
         } else {
             tasks[task].mayHaveRun = true
             conclude(task, .lost, .notIdempotent, now: now, into: &actions)

@@ -172,6 +172,7 @@ extension Scheduler {
     private mutating func skipAttemptNumbers() {
         for row in tasks.rows.indices where tasks.rows[row].phase.name == .waiting {
             let task = TaskRow(row)
+            if isNeverRepeated(task) { continue }
             tasks[task].attempt =
                 (tasks[task].attempt / Limits.attemptsPerEpoch + 1) * Limits.attemptsPerEpoch
         }
@@ -202,7 +203,7 @@ extension Scheduler {
         } else if let cause = failedDependency(of: task) {
             fail(task, because: cause, now: now, into: &actions)
         } else if hasValues {
-            becomeReady(task, now: now)
+            resume(restored: task, now: now, into: &actions)
         }
     }
 

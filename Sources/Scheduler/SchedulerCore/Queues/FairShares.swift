@@ -18,6 +18,8 @@ struct FairShares: ~Copyable {
         var pass: Int64 = 0
         /// Time that was charged but not used. Later charges are first deducted from it.
         var credit: Int64 = 0
+        /// So many sessions split one share, so the time of each counts so many times.
+        var parts: Int64 = 1
     }
 
     private var shares: [Share] = []
@@ -28,6 +30,8 @@ struct FairShares: ~Copyable {
         while shares.count <= Int(session) { shares.append(Share()) }
         shares[Int(session)] = Share(pass: virtualTime)
     }
+
+    mutating func split(_ session: SessionRow, among count: Int) { shares[Int(session)].parts = Int64(count) }
 
     /// A queue of the session was empty, and now has a ready task.
     mutating func join(_ session: SessionRow) {
@@ -62,6 +66,6 @@ struct FairShares: ~Copyable {
     private mutating func add(_ session: SessionRow, _ nanoseconds: Int64) {
         let covered = min(shares[Int(session)].credit, nanoseconds)
         shares[Int(session)].credit -= covered
-        shares[Int(session)].pass += nanoseconds - covered
+        shares[Int(session)].pass += (nanoseconds - covered) * shares[Int(session)].parts
     }
 }

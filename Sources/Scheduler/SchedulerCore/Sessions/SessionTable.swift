@@ -29,6 +29,8 @@ struct SessionRecord {
     /// Whether its client is a task. Such a task keeps its process while it waits for the tasks of this
     /// session.
     var isNested = false
+    /// See `SingleAttempts.swift`.
+    var forbidsRepeats = false
     /// Whether the session is in the list of those that are due to get an `accept`.
     fileprivate var isDirty = false
     var firstTask = TaskRow.none

@@ -33,7 +33,8 @@ extension Scheduler {
         let isHost = shared.isHost(task)
         if !isHost { learn(task, report) }
         if backends.isInUse, !isHost, !tasks[task].isGuest { judgeBackend(task, report, now: now) }
-        let sequel = isHost ? sequelOfHost(task, report) : sequel(task, report)
+        var sequel = isHost ? sequelOfHost(task, report) : sequel(task, report)
+        if sequel == .retry || sequel == .repeatAfterCrash, isNeverRepeated(task) { sequel = .commit }
         if report.mayHaveCalled, sequel != .commit || isHost { noteRun(of: task, into: &actions) }
         if tasks[task].isGuest, report.status != .cancelled { noteServed(guest: task) }
         settleShare(task, report)
@@ -132,14 +133,6 @@ extension Scheduler {
             let delay = policy.delay(retry: UInt32(policy.retries - row.retriesLeft), of: taskID(task))
             self.delay(task, until: now + delay)
         }
-    }
-
-    package func retriesLeft(of task: TaskHandle) -> UInt16 { isLive(task) ? tasks[task.row].retriesLeft : 0 }
-
-    mutating func noteAttemptsUsed(of task: TaskHandle, upTo last: UInt32, retriesLeft: UInt16) {
-        guard isLive(task), tasks[task.row].phase.ending == nil else { return }
-        if tasks[task.row].attempt == 0 { tasks[task.row].attempt = last }
-        tasks[task.row].retriesLeft = min(tasks[task.row].retriesLeft, retriesLeft)
     }
 
     /// Charges the session for the real run time. If the executor was lost, the run time is unknown.

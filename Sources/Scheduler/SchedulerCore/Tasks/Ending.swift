@@ -208,7 +208,7 @@ extension Scheduler {
             blames.add(tasks.handle(task), worker)
             actions.append(.blame(tasks.handle(task), worker))
         }
-        if tasks[task].losses.count(loss) {
+        if !isNeverRepeated(task), tasks[task].losses.count(loss) {
             counters.repeated += 1
             requeue(task, now: now)
         } else {

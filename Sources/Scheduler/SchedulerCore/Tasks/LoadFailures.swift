@@ -105,7 +105,7 @@ extension Scheduler {
 }
 
 extension RetryPolicy {
-    fileprivate static var afterLoadErrors: RetryPolicy {
+    static var afterLoadErrors: RetryPolicy {
         RetryPolicy(
             retries: 0, firstMilliseconds: Limits.loadBackoff.wireMicroseconds / 1_000,
             maxMilliseconds: Limits.backoffMax.wireMicroseconds / 1_000)

@@ -10,7 +10,7 @@
 // Only a few tasks ask for a delay, and these mostly use the same settings. Therefore the rows of the task
 // table refer to a shared policy by its number. A policy is removed with its last task.
 
-import TaskModel
+package import TaskModel
 
 struct RetryPolicy: Hashable, BitwiseCopyable {
     var retries: UInt16
@@ -29,6 +29,29 @@ struct RetryPolicy: Hashable, BitwiseCopyable {
         let jitter = Int64(mix(seed &+ SplitMix64.step) % UInt64(half + 1))
         return Interval(nanoseconds: longest.nanoseconds - jitter)
     }
+}
+
+extension RetryPolicy {
+    /// - Parameter asked: the longest delay; 0 for the default.
+    init(retries: UInt16, milliseconds: UInt32, upTo asked: UInt32) {
+        let longest = UInt32(clamping: Limits.backoffMax.nanoseconds / 1_000_000)
+        self.init(
+            retries: retries, firstMilliseconds: milliseconds,
+            maxMilliseconds: asked > 0 ? asked : max(longest, milliseconds))
+    }
+}
+
+/// The same delays for those who retry the work of a task themselves.
+package struct Backoff: Sendable {
+    private let policy: RetryPolicy
+
+    package init(milliseconds: UInt32, upTo longest: UInt32, afterLoadError: Bool) {
+        policy =
+            afterLoadError && milliseconds == 0
+            ? .afterLoadErrors : RetryPolicy(retries: 0, milliseconds: milliseconds, upTo: longest)
+    }
+
+    package func delay(retry: UInt32, of task: TaskID) -> Interval { policy.delay(retry: retry, of: task) }
 }
 
 typealias PolicyRow = Row<RetryPolicies.Entry>
@@ -51,11 +74,9 @@ struct RetryPolicies: ~Copyable {
     /// Returns the policy for another task; none if the task is retried without delay.
     mutating func take(_ options: TaskOptions) -> PolicyRow {
         guard options.backoffMilliseconds > 0, options.retries > 0 else { return .none }
-        let longest = UInt32(clamping: Limits.backoffMax.nanoseconds / 1_000_000)
         let policy = RetryPolicy(
-            retries: options.retries, firstMilliseconds: options.backoffMilliseconds,
-            maxMilliseconds: options.backoffMaxMilliseconds > 0
-                ? options.backoffMaxMilliseconds : max(longest, options.backoffMilliseconds))
+            retries: options.retries, milliseconds: options.backoffMilliseconds,
+            upTo: options.backoffMaxMilliseconds)
         if let row = rowOf[policy] {
             rows[row].tasks += 1
             return row

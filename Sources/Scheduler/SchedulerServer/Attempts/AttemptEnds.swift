@@ -191,7 +191,6 @@ final class AttemptEnds: Part {
             logger.warning("worker paused: \(ended.outcome.detail())")
         }
         if verdict == .dropped, core.sharesExecutors, head.status != .cancelled { logRestart(after: ended) }
-        if verdict == .dropped { results.hosting.reportFailure(of: ended) }
         if verdict != .stale {
             if let worker = peers.worker(ended.report.worker) { worker.lastAttemptEnd = now }
             if ended.hasOutput {

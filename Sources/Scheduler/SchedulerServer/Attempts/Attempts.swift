@@ -7,7 +7,6 @@ final class Attempts: Part {
     private let outbox: Outbox
     private let assigner: AssignWriter
     private let staging: Staging
-    private let hosting: ServiceHosting
     let direct: DirectCalls
     let ends: AttemptEnds
     let traffic: StoreTraffic
@@ -15,7 +14,6 @@ final class Attempts: Part {
     init(_ basics: Basics, catalog: Catalog, ledger: TaskLedger, results: Results) {
         tables = basics.tables
         outbox = basics.outbox
-        hosting = results.hosting
         assigner = AssignWriter(basics, catalog: catalog, ledger: ledger)
         staging = Staging(basics, catalog: catalog, assigner: assigner)
         direct = DirectCalls(basics, assigner: assigner)
@@ -28,13 +26,7 @@ final class Attempts: Part {
     func supply(_ value: SuppliedValue) { assigner.supply(value) }
 
     func assign(_ task: TaskHandle, attempt: UInt32, rank: Int8, isCounted: Bool, to handle: WorkerHandle) {
-        if hosting.withdraws(task), let worker = peers.worker(handle) {
-            let (status, reason) = ServiceHosting.withdrawal
-            tables.decideAgain()
-            assigner.endUnsent(
-                task, attempt, at: worker, isInside: false, status, reason,
-                "was withdrawn, and its job goes on with another task")
-        } else if let worker = peers.worker(handle),
+        if let worker = peers.worker(handle),
             worker.disowned.isEmpty || !assigner.skipsDisowned(task, attempt: attempt, on: worker)
         {
             if assigner.needsObjects(task) {

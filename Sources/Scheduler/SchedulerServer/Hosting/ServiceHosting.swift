@@ -214,54 +214,72 @@ final class ServiceHosting: Part {
         return task.attempt == attempt.number && [.assigned, .following, .inside].contains(task.phase)
     }
 
-    /// How a task ends that its service has taken back. It is stored, so the next leader reads it likewise.
-    static let withdrawal = (status: OutcomeStatus.refused, reason: OutcomeReason.sessionClosed)
-
-    /// Call it when the task of a job has been submitted or restored.
+    /// Call it when the task of a job has been submitted.
     func tellPast(of task: TaskHandle) {
         guard let past = host.follower(of: tasks[task].id)?.past(of: tasks[task].id) else { return }
-        absorb(.attemptsUsed(task, upTo: past.attempts, retriesLeft: past.retriesLeft))
-    }
-
-    /// Whether the task belongs to a job that takes it back, instead of having its next attempt sent.
-    func withdraws(_ task: TaskHandle) -> Bool {
-        guard isInUse, tasks.holds(task), let follower = host.follower(of: tasks[task].id) else {
-            return false
-        }
-        return follower.withdraws(tasks[task].id, mayHaveBegun: core.mayHaveBegun(task), services)
-    }
-
-    /// The task goes on after this attempt.
-    func reportFailure(of ended: EndedAttempt) {
-        guard isInUse, [.exception, .lost].contains(ended.head.status), !ended.report.lacksExecutor,
-            let follower = host.follower(of: ended.head.attempt.task)
-        else { return }
-        follower.attemptFailed(
-            ended.head.attempt, FailureText(ended.outcome).message,
-            retriesLeft: core.retriesLeft(of: ended.report.task), services)
+        absorb(.attemptsUsed(task, upTo: past.attempts, crashes: past.crashes, deaths: past.deaths))
     }
 
     /// The task of a job is running, or may have run.
     func reportStart(of task: TaskHandle) {
-        services.attemptStarted(AttemptID(task: tasks[task].id, number: max(tasks[task].attempt, 1)))
+        services.attemptStarted(AttemptID(task: tasks[task].id, number: tasks[task].attempt))
     }
 
     /// The outcome of a job's task has been recorded.
     func reportEnd(of task: TaskHandle) {
         guard let ended = core.snapshot(of: task) else { return }
-        if (ended.status, ended.reason) == Self.withdrawal { return services.taskWithdrawn(ended.id) }
-        if core.mayHaveBegun(task) { reportStart(of: task) }
+        let isHandedBack = ended.status == .refused && ended.reason == .sessionClosed
+        let mayHaveBegun = core.mayHaveBegun(task)
+        if mayHaveBegun {
+            // Release 0.4.0 has stored that ending with the number of an attempt that it did not send.
+            services.attemptStarted(AttemptID(task: ended.id, number: isHandedBack ? 0 : tasks[task].attempt))
+        }
+        let problem = ended.status == .value ? "" : ledger.causes.firstCause(of: task).message
         if ended.reason != .unservable {
-            services.offerOutcome(of: ended.id) {
-                let problem = ended.status == .value ? "" : ledger.causes.firstCause(of: task).message
-                return KeptOutcome(tasks[task], made: tasks.made(task), problem: problem)
+            services.offerOutcome(of: ended.id) { job in
+                var outcome = KeptOutcome(tasks[task], made: tasks.made(task), problem: problem)
+                if ended.status != .value { judge(&outcome, of: task, ended.reason, kind: job.kind) }
+                return outcome
             }
         }
         // Other services do not read the value, so it does not matter whether it could be encoded.
         let hasReturned = ended.status == .value || ended.reason == .notSerializable
         if hasReturned { return services.taskEnded(ended.id, .succeeded) }
-        let message = ledger.causes.firstCause(of: task).message
-        services.taskEnded(ended.id, ended.reason == .unservable ? .notRun(message) : .failed(message))
+        if ended.status == .cancelled, !mayHaveBegun {
+            return services.taskEnded(ended.id, .cancelled(problem))
+        }
+        services.taskEnded(ended.id, ended.reason == .unservable ? .notRun(problem) : .failed(problem))
+    }
+
+    /// Adds what the service needs to decide about another attempt.
+    private func judge(
+        _ outcome: inout KeptOutcome, of task: TaskHandle, _ reason: OutcomeReason?, kind: ExecutorKind
+    ) {
+        let entry = tasks[task]
+        guard let options = peers.client(entry.client)?.options.usable(entry.options) else { return }
+        let reported = entry.isMade ? nil : entry.outcome
+        let summary = reported?.exceptionSummary()
+        var allowsRetry =
+            reported.map { ErrorClasses.allowRetry(options.retryOn, $0.head(), summary: summary, kind: kind) }
+            ?? false
+        if outcome.status == .exception, case .int(let delay)? = summary?["snooze_us"], delay >= 0 {
+            outcome.ending = .snoozed(delay)
+        } else if outcome.status == .lost, reason == .executorCrashed || reason == .memoryLimit {
+            outcome.ending = .crashed
+        } else if outcome.status == .lost, reason == .workerLost {
+            outcome.ending = ledger.losses.victims(of: entry.id).isEmpty ? .workerLeft : .workerDied
+        } else if outcome.status == .refused, reason == .sessionClosed {
+            outcome.ending = .schedulerLost
+            allowsRetry = true
+        }
+        guard allowsRetry else { return }
+        let backoff = Backoff(
+            milliseconds: options.backoffMilliseconds, upTo: options.backoffMaxMilliseconds,
+            afterLoadError: reason == .functionNotLoadable || reason == .argumentsNotLoadable)
+        outcome.retries = KeptOutcome.Retries(count: Int64(UInt16(clamping: options.retries))) {
+            [id = entry.id] retry in
+            backoff.delay(retry: UInt32(clamping: retry), of: id).nanoseconds / 1_000
+        }
     }
 
     /// Lets the services take a call.

@@ -44,8 +44,23 @@ final class JobSessions: Part {
     private let sessions: Sessions
     private let clientRecords: ClientRecords
 
-    /// The jobs whose function and options this leader has defined in their sessions.
-    private var definedJobs: Set<SessionID> = []
+    /// What this leader has defined in a session.
+    private struct Defined {
+        struct Key: Hashable {
+            let kind: ExecutorKind
+            let digest: [UInt8]
+            let options: [UInt8]
+        }
+
+        /// Beyond this they are forgotten, because each job may have a name of its own.
+        static let countMax = 256
+
+        /// A function and its options have the same number.
+        var numbers: [Key: UInt32] = [:]
+        var last: UInt32 = 0
+    }
+
+    private var defined: [SessionID: Defined] = [:]
 
     init(_ tables: Tables, hosting: ServiceHosting, sessions: Sessions, clientRecords: ClientRecords) {
         self.tables = tables
@@ -54,15 +69,10 @@ final class JobSessions: Part {
         self.clientRecords = clientRecords
     }
 
-    /// The number of a job's function, and of its options.
-    private static var definitionNumber: UInt32 { 1 }
-
-    private func run(_ job: Job, sequence: UInt64, arguments: EncodedValue, isRepeated: Bool) {
-        let (id, client) = (TaskID(session: job.session, sequence: sequence), session(of: job))
-        if let task = core.task(id) {
-            if core.snapshot(of: task)?.phase == .settled { return hosting.reportEnd(of: task) }
-            return hosting.tellPast(of: task)
-        }
+    private func run(_ job: Job, as id: TaskID, arguments: EncodedValue) {
+        let client = session(id.session, of: job)
+        let sequence = id.sequence
+        if let task = core.task(id) { return reportIfEnded(task) }
         let watermark = core.snapshot(of: client.handle)?.watermark ?? 0
         guard sequence > watermark else {
             return hosting.services.taskEnded(id, .notRun("the scheduler before this one has refused a task"))
@@ -70,11 +80,11 @@ final class JobSessions: Part {
         // Refused submissions are not stored.
         if sequence > watermark + 1 { absorb(.sequencesSkipped(client.handle, upTo: sequence - 1)) }
         do throws(WireError) {
-            try define(job, client)
-            try take(.submit, flags: isRepeated ? Submission.isRepeated : 0, from: client) {
+            let number = try define(job, client)
+            try take(.submit, from: client) {
                 $0.submissionHead(
-                    sequence: sequence, function: Self.definitionNumber, options: Self.definitionNumber,
-                    kind: job.kind, parent: nil, dependencies: [])
+                    sequence: sequence, function: number, options: number, kind: job.kind, parent: nil,
+                    dependencies: [])
                 $0.inlinePayload(arguments.codec, arguments.bytes)
             }
         } catch {
@@ -85,8 +95,12 @@ final class JobSessions: Part {
         hosting.services.taskEnded(id, .notRun(client.refused[sequence]?.message ?? "a task was refused"))
     }
 
+    private func reportIfEnded(_ task: TaskHandle) {
+        if core.snapshot(of: task)?.phase == .settled { hosting.reportEnd(of: task) }
+    }
+
     private func closeJob(_ session: SessionID) {
-        definedJobs.remove(session)
+        defined[session] = nil
         if let client = client(session), client.isJob { sessions.close(client) }
     }
 
@@ -94,43 +108,56 @@ final class JobSessions: Part {
     func dropLeftovers(besides jobs: [Job]) {
         let known = Dictionary(jobs.map { ($0.session, $0) }) { first, _ in first }
         for client in peers.allClients() where client.isJob {
-            guard let job = known[client.about.session] else {
+            let job = known[client.about.session]
+            let all = core.tasks(of: client.handle).map { tasks[$0].id }
+            let unwanted = all.filter {
+                job?.runs[$0.sequence] == nil && hosting.host.follower(of: $0) == nil
+            }
+            guard job != nil || unwanted.count < all.count else {
                 closeJob(client.about.session)
                 continue
             }
-            for sequence in core.tasks(of: client.handle).map({ tasks[$0].id.sequence })
-            where job.runs[sequence] == nil {
-                absorb(.released(client.handle, first: sequence, count: 1))
-            }
+            for task in unwanted { absorb(.released(client.handle, first: task.sequence, count: 1)) }
         }
     }
 
-    private func session(of job: Job) -> ClientPeer {
-        if let client = client(job.session) { return client }
+    private func session(_ id: SessionID, of job: Job) -> ClientPeer {
+        if let client = client(id) { return client }
         let versions = [("python", job.python), ("cloudpickle", job.cloudpickle)].filter { !$0.1.isEmpty }
         let hello = Hello(
-            role: .client, session: job.session,
+            role: .client, session: id,
             fields: ([("name", job.title)] + versions).map { Field($0, .string($1)) },
             keyName: ClientPeer.keyNameOfJobs)
-        let handle = tables.openSession(job.session)
+        let handle = tables.openSession(id)
         let client = ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: state.isDurable, now: now)
-        observer?.accepted(job.session, client.link)
+        if client.hasEnqueuedJobs { core.forbidRepeats(in: handle) }
+        observer?.accepted(id, client.link)
         peers.insert(client)
         return client
     }
 
-    /// A restored session may have the definitions or not, and repeating them has no effect.
-    private func define(_ job: Job, _ client: ClientPeer) throws(WireError) {
-        if definedJobs.contains(job.session) { return }
+    /// Returns the number of the job's function and options. A restored session that gets further tasks has
+    /// one job. It may have the definitions or not, and repeating them has no effect.
+    private func define(_ job: Job, _ client: ClientPeer) throws(WireError) -> UInt32 {
+        let key = Defined.Key(kind: job.kind, digest: job.digest, options: job.options)
+        if let number = defined[client.about.session]?.numbers[key] { return number }
+        var known = defined[client.about.session] ?? Defined()
+        if known.numbers.count >= Defined.countMax {
+            for number in exchange(&known.numbers, with: [:]).values.sorted() {
+                try take(.forgetFunction, from: client) { $0.uint32(number) }
+                try take(.forgetOptions, from: client) { $0.uint32(number) }
+            }
+        }
+        let number = known.last == 0 ? 1 : max(known.last, CodeSetup.number) + 1
         try take(.defineFunction, from: client) {
-            $0.functionHead(function: Self.definitionNumber, kind: job.kind, digest: job.digest)
+            $0.functionHead(function: number, kind: job.kind, digest: job.digest)
             $0.inlinePayload(job.definition.codec, job.definition.bytes)
         }
         try take(.defineOptions, from: client) {
-            $0.uint32(Self.definitionNumber)
+            $0.uint32(number)
             $0.raw(job.options)
         }
-        if let code = job.code {
+        if known.last == 0, let code = job.code {
             try take(.defineFunction, from: client) {
                 $0.functionHead(function: CodeSetup.number, kind: .python, digest: CodeSetup.digest)
                 $0.inlinePayload(.neutral, CodeSetup.definition)
@@ -141,14 +168,17 @@ final class JobSessions: Part {
                 $0.inlinePayload(code.codec, code.bytes)
             }
         }
-        definedJobs.insert(job.session)
+        known.numbers[key] = number
+        known.last = number
+        defined[client.about.session] = known
+        return number
     }
 
-    private func take(
-        _ type: RecordType, flags: UInt8 = 0, from client: ClientPeer, body: (inout ByteWriter) -> Void
-    ) throws(WireError) {
+    private func take(_ type: RecordType, from client: ClientPeer, body: (inout ByteWriter) -> Void)
+        throws(WireError)
+    {
         var writer = ByteWriter()
-        let start = writer.beginRecord(type, flags: flags)
+        let start = writer.beginRecord(type, flags: 0)
         body(&writer)
         writer.endRecord(start)
         let frame = StoredRecord((writer.take(), []), .ofNoPeer).frame
@@ -168,8 +198,11 @@ final class JobSessions: Part {
         switch effect {
         case .reply(let reply, let caller):
             hosting.reply(reply, to: caller)
-        case .run(let job, let sequence, let arguments, let isRepeated):
-            run(job, sequence: sequence, arguments: arguments, isRepeated: isRepeated)
+        case .run(let job, let task, let arguments): run(job, as: task, arguments: arguments)
+        case .follow(let id):
+            if let task = core.task(id) { reportIfEnded(task) } else { hosting.services.taskIsMissing(id) }
+        case .splitShare(let id, let count):
+            if let session = core.session(id) { core.splitShare(of: session, among: count) }
         case .release(let task):
             if let session = core.session(task.session) {
                 absorb(.released(session, first: task.sequence, count: 1))

@@ -146,7 +146,9 @@ final class Restorer: Part {
         guard let handle = core.session(session) else { preconditionFailure("the session was just opened") }
         let hello = Hello(
             role: .client, session: session, fields: fields, keyName: keyName.isEmpty ? nil : keyName)
-        peers.insert(ClientPeer(hello, handle, nil, peers.absentLink, isDurable: true, now: opened))
+        let client = ClientPeer(hello, handle, nil, peers.absentLink, isDurable: true, now: opened)
+        if client.hasEnqueuedJobs { core.forbidRepeats(in: handle) }
+        peers.insert(client)
         state.sessions.insert(session)
     }
 

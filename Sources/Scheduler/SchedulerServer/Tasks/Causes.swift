@@ -136,6 +136,8 @@ final class Causes: Part {
                 + "while it ran; run the function alone to see why"
         case .dependencyFailed:
             return "\(task) was not run: a task that it depends on did not end with a value"
+        case .sessionClosed where peers.client(entry.client)?.hasEnqueuedJobs == true:
+            return "\(task) has ended with its scheduler, and its job goes on with another task"
         case .sessionClosed:
             return "\(task) was dropped\(place): its session is closed"
         case .executionTimeout:
@@ -155,6 +157,9 @@ final class Causes: Part {
 
     private func describeLostWorker(_ entry: TaskEntry) -> String {
         let names = losses.victims(of: entry.id)
+        if peers.client(entry.client)?.hasEnqueuedJobs == true {
+            return "task \(entry.id) was lost with its worker" + (names.last.map { " \($0)" } ?? "")
+        }
         guard names.count >= Limits.workerLossesMax else {
             return
                 "task \(entry.id) was lost: its worker fell silent\(place(of: entry)), as others had before, "

@@ -10,8 +10,8 @@ private let day = 86_400 * second
 extension HostRig {
     fileprivate func fail(_ error: String = "OSError: down", bytes: Int = 1) {
         let task = unfinished[0]
-        let attempt = (host.follower(of: task)?.past(of: task)?.attempts ?? 0) + 1
-        host.offerOutcome(of: task) {
+        let attempt = nextAttempt(of: task)
+        host.offerOutcome(of: task) { _ in
             var outcome = KeptOutcome(.exception, attempt: attempt, problem: error, record: [filled(bytes)])
             outcome.output = [EncodedValue(.raw, Array("printed".utf8))]
             return outcome
@@ -31,11 +31,6 @@ extension HostRig {
             (arguments["after"], arguments["until"]) = (step["next"], step["until"])
         } while arguments["after"] != .null
         return counts
-    }
-
-    /// As the scheduler does before it sends an attempt.
-    fileprivate func withdraws(_ task: TaskID) -> Bool {
-        host.follower(of: task)?.withdraws(task, mayHaveBegun: false, host) == true
     }
 }
 
@@ -77,29 +72,16 @@ private func filled(_ count: Int) -> EncodedValue { EncodedValue(.raw, [UInt8](r
         #expect(try rig.enqueue("c", ["key": .string("k")]) == "a")
     }
 
-    @Test func aRestoredTaskIsReplacedByOneThatGoesOnCounting() throws {
-        try rig.enqueue("a")
-        let task = rig.tasks[0]
-        rig.host.follower(of: task)?.attemptFailed(
-            AttemptID(task: task, number: 2), "no", retriesLeft: 3, rig.host)
-        #expect(!rig.withdraws(task))
-        try rig.failOver(after: 0, fromSnapshot: true)
-        rig.host.attemptStarted(AttemptID(task: task, number: 1_001))
-        #expect(rig.withdraws(task))
-        rig.withdrawTask()
-        let past = try #require(rig.host.follower(of: rig.tasks[1])?.past(of: rig.tasks[1]))
-        #expect(past.attempts == 2 && past.retriesLeft == 3 && !rig.withdraws(rig.tasks[1]))
-    }
-
     @Test func pausedJobsKeepNoTurnOfTheirRate() throws {
         let rate: [String: NeutralValue] = [
             "rate": .string("r"), "rate_count": .int(1), "rate_period_us": .int(1),
         ]
         for id in ["a", "b"] { try rig.enqueue(id, of: "1@shop", rate) }
         try rig.enqueue("other", of: "2@mail", rate)
-        #expect(try rig.call("jobs", "pause", "shop:f").value == .bool(true) && rig.withdraws(rig.tasks[0]))
-        rig.withdrawTask()
+        #expect(
+            try rig.call("jobs", "pause", "shop:f").value == .bool(true) && rig.cancelled == [rig.tasks[0]])
         try rig.failOver(after: 0, fromSnapshot: true)
+        rig.takeBackTask()
         rig.pass(day / 100)
         #expect(
             try rig.status("other") == "succeeded" && rig.status("a", "error")?.contains("paused") == true)
@@ -174,10 +156,12 @@ private func filled(_ count: Int) -> EncodedValue { EncodedValue(.raw, [UInt8](r
         }
         for step in 0..<150 {
             let (id, module) = ("\(draw(step + 1))", draw(2))
-            switch draw(12) {
+            switch draw(15) {
             case 0...2:
                 let rules: [String: NeutralValue] = [
                     "key": .string("\(draw(20))"), "delay_us": .int(Int64(draw(2)) * second),
+                    "limit": draw(2) == 0 ? .string("\(draw(2))") : .null, "replace": .bool(step % 3 == 0),
+                    "key_hold_us": .int(step % 3 == 1 ? second : 0),
                 ]
                 try rig.enqueue("\(step)", of: "\(module)@m\(module)", rules)
             case 3 where !rig.unfinished.isEmpty: rig.succeed()
@@ -190,6 +174,11 @@ private func filled(_ count: Int) -> EncodedValue { EncodedValue(.raw, [UInt8](r
                 let (before, bytes) = (try view(), rig.host.bytes)
                 try rig.failOver(after: 0, fromSnapshot: draw(2) == 0)
                 #expect(try view() == before && rig.host.bytes == bytes)
+            case 11 where !rig.unfinished.isEmpty:
+                let endings: [KeptOutcome.Ending] = [.ordinary, .snoozed(second), .crashed, .workerDied]
+                rig.failAttempt(endings[draw(4)], retries: 2, backoff: second)
+            case 12 where !rig.unfinished.isEmpty: rig.start(rig.unfinished[0])
+            case 13: _ = try rig.call("jobs", "run_now", id)
             default: rig.pass(Int64(draw(900_000)), endingTasks: false)
             }
         }

@@ -8,11 +8,15 @@ import Wire
 final class HostRig {
     private(set) lazy var host = makeHost()
     private var log: [ServiceEntry] = []
+    private var attempts: [TaskID: UInt32] = [:]
     private var request: UInt64 = 0
     private var replies: [UInt64: ServiceReply] = [:]
     /// The tasks that were asked for, each once, and those of them that have not ended.
     private(set) var tasks: [TaskID] = []
     private(set) var unfinished: [TaskID] = []
+    private(set) var arguments: [[UInt8]] = []
+    /// Among how many sessions each one splits its share.
+    private(set) var shares: [SessionID: Int] = [:]
     private(set) var closedJobs: [SessionID] = []
     private(set) var cancelled: Set<TaskID> = []
     private(set) var warnings: [String] = []
@@ -79,9 +83,16 @@ final class HostRig {
         turn()
     }
 
-    func withdrawTask() {
-        host.taskWithdrawn(unfinished.removeFirst())
-        turn()
+    /// The number of the only attempt of a job's task.
+    func nextAttempt(of task: TaskID) -> UInt32 { attempts[task] ?? 1 }
+
+    func start(_ task: TaskID) { host.attemptStarted(AttemptID(task: task, number: nextAttempt(of: task))) }
+
+    /// Adds a change of jobs to the log, as an earlier release has written it.
+    func store(_ change: Change) {
+        guard var entry = log.last else { return }
+        entry.change = change
+        log.append(entry)
     }
 
     /// A new host takes over after this time. Returns the tasks that it asks for again.
@@ -92,7 +103,9 @@ final class HostRig {
             host.snapshot { log.append($0) }
         }
         let now = host.now + time
+        let instant = host.instant + .seconds(1)
         host = makeHost()
+        host.instant = instant
         for entry in log { try host.restore(entry) }
         host.now = now
         host.leads(isOpen: { _ in true }, isAwaited: { _ in true })
@@ -107,8 +120,12 @@ final class HostRig {
         while let effect = host.nextEffect() {
             switch effect {
             case .reply(let reply, _): replies[reply.request] = reply
-            case .run(let job, let sequence, _, _):
-                asked.append(TaskID(session: job.session, sequence: sequence))
+            case .run(_, let task, let values):
+                asked.append(task)
+                arguments.append(values.bytes)
+                attempts[task] = (host.follower(of: task)?.past(of: task)?.attempts ?? 0) + 1
+            case .follow(let task): asked.append(task)
+            case .splitShare(let session, let count): shares[session] = count
             case .closeJob(let session): closedJobs.append(session)
             case .cancel(let task, _): cancelled.insert(task)
             case .warn(let text): warnings.append(text)

@@ -10,7 +10,7 @@ extension HostRig {
     fileprivate func failed(_ id: String, _ error: String, _ rules: [String: NeutralValue] = [:]) throws {
         try enqueue(id, rules)
         host.attemptStarted(AttemptID(task: unfinished[0], number: 1))
-        host.offerOutcome(of: unfinished[0]) {
+        host.offerOutcome(of: unfinished[0]) { _ in
             KeptOutcome(.exception, attempt: 1, problem: error, record: [])
         }
         endTask(.failed(error))

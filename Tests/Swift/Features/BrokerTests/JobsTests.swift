@@ -9,14 +9,17 @@ private let second: Microseconds = 1_000_000
 extension HostRig {
     /// Returns the id of the job that stands for it.
     @discardableResult func enqueue(
-        _ id: String, of definition: String = "f", _ rules: [String: NeutralValue] = [:]
+        _ id: String, of definition: String = "f", _ rules: [String: NeutralValue] = [:],
+        arguments bytes: [UInt8] = [0x90], code: String? = nil
     ) throws -> String? {
         let job: [String: NeutralValue] = [
             "function": .string("f"), "kind": .int(1), "digest": .bytes([UInt8](repeating: 1, count: 16)),
+            "code": .bool(code != nil),
         ]
-        _ = try call("jobs", "define", definition, job, values: [EncodedValue(.neutral, [0xa1, 0x66])])
+        let values = [[0xa1, 0x66], code.map { Array($0.utf8) }].compactMap { $0 }
+        _ = try call("jobs", "define", definition, job, values: values.map { EncodedValue(.neutral, $0) })
         let arguments = rules.merging(["definition": .string(definition)]) { $1 }
-        return try call("jobs", "enqueue", id, arguments, values: [EncodedValue(.neutral, [0x90])]).value
+        return try call("jobs", "enqueue", id, arguments, values: [EncodedValue(.neutral, bytes)]).value
             .string
     }
 
@@ -26,8 +29,10 @@ extension HostRig {
 
     func succeed(bytes: Int = 1) {
         let value = EncodedValue(.raw, [UInt8](repeating: 7, count: bytes))
-        host.attemptStarted(AttemptID(task: unfinished[0], number: 1))
-        host.offerOutcome(of: unfinished[0]) { KeptOutcome(.value, attempt: 1, problem: "", record: [value]) }
+        let outcome = KeptOutcome(
+            .value, attempt: nextAttempt(of: unfinished[0]), problem: "", record: [value])
+        start(unfinished[0])
+        host.offerOutcome(of: unfinished[0]) { _ in outcome }
         endTask()
     }
 
@@ -125,11 +130,12 @@ extension HostRig {
         #expect(try rig.status("a") == "succeeded")
     }
 
-    @Test func moreDefinitionsThanSessionsTakeTurnsAndLeaveNothing() throws {
+    @Test func moreKindsOfCodeThanSessionsTakeTurnsAndLeaveNothing() throws {
         let count = Limits.jobsMax + 20
         for name in (0..<count).map(String.init) {
             try rig.enqueue(
-                name, of: name, threeASecond.merging(["key": .string(name), "rate": .string(name)]) { $1 })
+                name, of: name, threeASecond.merging(["key": .string(name), "rate": .string(name)]) { $1 },
+                code: name)
         }
         #expect(rig.tasks.count == Limits.jobsMax)
         while !rig.unfinished.isEmpty { rig.succeed() }

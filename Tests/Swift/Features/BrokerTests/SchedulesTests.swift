@@ -168,6 +168,19 @@ private let day = 24 * hour
         #expect(rig.host.bytes == 0 && rig.host.wakeUp == .max)
     }
 
+    @Test(arguments: ["remove", "pause"]) func ticksThatHaveNotBegunAreDropped(by verb: String) throws {
+        try put(every(second))
+        rig.pass(3 * second, endingTasks: false)
+        #expect(try rig.call("schedules", verb, "s").value == .bool(true) && rig.cancelled == Set(rig.tasks))
+        rig.endTask(.cancelled("on request"))
+        guard verb == "pause" else { return }
+        #expect(try status()["skipped"] == .int(1) && status()["failures"] == .int(0))
+        rig.pass(second, endingTasks: false)
+        _ = try rig.call("schedules", "run", "s")
+        try rig.failOver(after: 0, fromSnapshot: true)
+        #expect(rig.tasks.count == 4 && !rig.cancelled.contains(rig.tasks[3]))
+    }
+
     @Test func whatIsWrongIsRefusedAndChangesNothing() throws {
         try put(every(hour))
         let before = try status()

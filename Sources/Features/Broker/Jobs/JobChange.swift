@@ -1,0 +1,74 @@
+import Services
+import TaskModel
+import Wire
+
+/// One step of what lasts of jobs. `StoredJobChange.swift` has its stored form.
+enum JobChange {
+    struct NewJob {
+        var id: String
+        var number: Int64
+        var key: String
+        var function: String
+        var path: String
+        var enqueued: Microseconds
+        var due: Microseconds
+        var client: Int64
+        var rules: EnqueuedJob.Rules
+        /// A finished job in a snapshot gets these two later, if it has them.
+        var definition: String
+        var arguments: EncodedValue?
+    }
+
+    case define(String, Job)
+    case undefine(String)
+    /// In a snapshot, or after a step of the clock.
+    case rate(EnqueuedJob.RateRule, starts: [Microseconds])
+    case unrate(String)
+    case pause(String)
+    case resume(String)
+    /// A key stands for a job that has ended.
+    case hold(key: String, job: String, until: Microseconds)
+    case unhold(key: String)
+    case add(NewJob)
+    case step(job: String, JobStep)
+    case expire(job: String)
+}
+
+/// What happens to one job.
+enum JobStep {
+    struct End {
+        var state: EnqueuedJob.State
+        var time: Microseconds
+        var error: String
+        var outcome: [EncodedValue]
+        /// Nil if the job cannot be retried, and so drops its arguments and its definition.
+        var output: [EncodedValue]?
+    }
+
+    /// It has a task for its next attempt.
+    case run(TaskID)
+    /// The time counts for its rate. It is 0 in a snapshot, which has the rate itself.
+    case start(attempt: Int64, at: Microseconds)
+    /// Its task may have started under an earlier leader, which has not stored that.
+    case begin(at: Microseconds)
+    case progress(EnqueuedJob.Progress)
+    /// Only version 2 has stored the retries here.
+    case error(EnqueuedJob.AttemptError, retriesLeft: Int64?)
+    /// Its task, if it has one, is over, and its next attempt is due then.
+    case wait(EnqueuedJob.Wait, until: Microseconds, EnqueuedJob.Past)
+    /// Its task is over, and it waits for another one in its old place.
+    case requeue
+    /// Its task is being taken back. A snapshot also says why, as `EnqueuedJob.Run` does.
+    case recall(isOutdated: Bool = false, nextDue: Microseconds? = nil)
+    /// Its task is being stopped.
+    case cancel
+    case update(definition: String)
+    /// The time counts only if an attempt with the old arguments runs.
+    case replace(definition: String, arguments: EncodedValue, due: Microseconds)
+    case end(End)
+    /// What a finished job keeps for a retry. In a snapshot.
+    case keep(definition: String, arguments: EncodedValue)
+    case retry(at: Microseconds, client: Int64)
+    /// Only version 2 has stored this.
+    case past(attempt: Int64, hasBegun: Bool, retriesLeft: Int64?)
+}

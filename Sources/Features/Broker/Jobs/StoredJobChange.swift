@@ -1,0 +1,193 @@
+// The stored form of a `JobChange`. Each case is written and read here, with its fields in the same order.
+//
+// A job has the version of the release that wrote it. Version 2 adds how long it is kept after a failure, its
+// client and its module. Version 3 adds the hold of its key and its limit, and with it come the kinds `wait`,
+// `begin`, `recall`, `replace`, `hold` and `unhold`. Earlier versions have also stored the sessions of each
+// definition, which are not needed.
+
+import Services
+import TaskModel
+import Wire
+
+extension JobChange {
+    private static let jobVersion: Int64 = 3
+    private static let definitionVersion: Int64 = 1
+
+    var stored: Change {
+        switch self {
+        case .define(let name, let template):
+            var change = Change("define", name, [Self.definitionVersion])
+            template.append(to: &change)
+            return change
+        case .undefine(let name): return Change("undefine", name)
+        case .rate(let rule, let starts):
+            return Change("rate", rule.name, [rule.count, rule.period] + starts)
+        case .unrate(let name): return Change("unrate", name)
+        case .pause(let name): return Change("pause", name)
+        case .resume(let name): return Change("resume", name)
+        case .hold(let key, let job, let end): return Change("hold", key, [end], texts: [job])
+        case .unhold(let key): return Change("unhold", key)
+        case .add(let job):
+            let rules = job.rules
+            let numbers: [Int64] = [
+                Self.jobVersion, job.number, job.enqueued, job.due, rules.keptFor, rules.rate.count,
+                rules.rate.period, rules.keptAfterFailure, job.client, rules.keyHeldFor, rules.limitCount,
+            ]
+            let texts = [job.key, job.function, job.definition, rules.rate.name, job.path, rules.limit]
+            return Change("job", job.id, numbers, texts: texts, values: job.arguments.map { [$0] } ?? [])
+        case .step(let job, let step): return step.stored(of: job)
+        case .expire(let job): return Change("expire", job)
+        }
+    }
+
+    /// Nil for a change that only earlier releases need.
+    init?(_ change: Change) throws(WireError) {
+        var reader = ChangeReader(change)
+        let name = change.name
+        switch change.kind {
+        case "define":
+            _ = try reader.version(upTo: Self.definitionVersion)
+            self = .define(name, try Job(reading: &reader))
+        case "undefine": self = .undefine(name)
+        case "open", "close": return nil
+        case "rate":
+            let rule = EnqueuedJob.RateRule(
+                name: name, count: try reader.number(), period: try reader.number())
+            self = .rate(rule, starts: Array(reader.numbers))
+        case "unrate": self = .unrate(name)
+        case "pause": self = .pause(name)
+        case "resume": self = .resume(name)
+        case "hold": self = .hold(key: name, job: try reader.text(), until: try reader.number())
+        case "unhold": self = .unhold(key: name)
+        case "job": self = .add(try Self.newJob(name, &reader))
+        case "expire": self = .expire(job: name)
+        default: self = .step(job: name, try JobStep(change, &reader))
+        }
+    }
+
+    private static func newJob(_ id: String, _ reader: inout ChangeReader) throws(WireError) -> NewJob {
+        let version = try reader.version(upTo: jobVersion)
+        var job = NewJob(
+            id: id, number: try reader.number(), key: try reader.text(), function: try reader.text(),
+            path: "",
+            enqueued: try reader.number(), due: try reader.number(), client: 0, rules: EnqueuedJob.Rules(),
+            definition: try reader.text(), arguments: reader.values.first)
+        job.rules.keptFor = try reader.number()
+        job.rules.rate = EnqueuedJob.RateRule(
+            name: try reader.text(), count: try reader.number(), period: try reader.number())
+        guard version >= 2 else {
+            // That version has stored its default as if it had been asked for.
+            if job.rules.keptFor != Limits.jobKeptDefault { job.rules.keptAfterFailure = job.rules.keptFor }
+            job.path = job.function
+            return job
+        }
+        job.rules.keptAfterFailure = try reader.number()
+        job.client = try reader.number()
+        job.path = try reader.text()
+        guard version >= 3 else { return job }
+        job.rules.keyHeldFor = try reader.number()
+        job.rules.limitCount = try reader.number()
+        job.rules.limit = try reader.text()
+        return job
+    }
+}
+
+extension JobStep {
+    fileprivate func stored(of id: String) -> Change {
+        switch self {
+        case .run(let task): Change("run", id, [task.session.number, Int64(bitPattern: task.sequence)])
+        case .start(let attempt, let time): Change("start", id, [attempt, time])
+        case .begin(let time): Change("begin", id, [time])
+        case .progress(let progress):
+            Change("progress", id, [progress.done, progress.total], texts: [progress.message])
+        case .error(let error, let left):
+            Change("error", id, [error.attempt, error.time, left ?? -1], texts: [error.text])
+        case .wait(let wait, let due, let past): Change("wait", id, [wait.rawValue, due] + past.numbers)
+        case .requeue: Change("return", id)
+        case .recall(let isOutdated, let due): Change("recall", id, [isOutdated ? 1 : 0, due ?? -1])
+        case .cancel: Change("cancel", id)
+        case .update(let definition): Change("update", id, texts: [definition])
+        case .replace(let definition, let arguments, let due):
+            Change("replace", id, [due], texts: [definition], values: [arguments])
+        case .end(let end):
+            // The second number says where the output begins.
+            Change(
+                "end", id, end.output == nil ? [end.time] : [end.time, Int64(end.outcome.count)],
+                texts: [end.state.rawValue, end.error], values: end.outcome + (end.output ?? []))
+        case .keep(let definition, let arguments):
+            Change("kept", id, texts: [definition], values: [arguments])
+        case .retry(let time, let client): Change("retry", id, [time, client])
+        case .past(let attempt, let hasBegun, let left):
+            Change("past", id, [attempt, hasBegun ? 1 : 0, left ?? -1])
+        }
+    }
+
+    fileprivate init(_ change: Change, _ reader: inout ChangeReader) throws(WireError) {
+        switch change.kind {
+        case "run": self = .run(TaskID(session: try reader.session(), sequence: try reader.unsigned()))
+        case "start": self = .start(attempt: try reader.number(), at: try reader.number())
+        case "begin": self = .begin(at: try reader.number())
+        case "progress":
+            self = .progress(
+                .init(done: try reader.number(), total: try reader.number(), message: try reader.text()))
+        case "error":
+            self = .error(
+                .init(attempt: try reader.number(), time: try reader.number(), text: try reader.text()),
+                retriesLeft: try reader.optionalNumber())
+        case "wait":
+            guard let wait = EnqueuedJob.Wait(rawValue: try reader.number()) else { throw change.unknownKind }
+            self = .wait(wait, until: try reader.number(), try EnqueuedJob.Past(reading: &reader))
+        case "return": self = .requeue
+        case "recall":
+            self = .recall(isOutdated: try reader.number() != 0, nextDue: try reader.optionalNumber())
+        case "cancel": self = .cancel
+        case "update": self = .update(definition: try reader.text())
+        case "replace":
+            self = .replace(
+                definition: try reader.text(), arguments: try reader.value(), due: try reader.number())
+        case "end":
+            guard let state = EnqueuedJob.State(rawValue: try reader.text()) else { throw change.misfit }
+            let time = try reader.number()
+            let count = reader.numbers.first.map { Int(clamping: max($0, 0)) }
+            self = .end(
+                End(
+                    state: state, time: time, error: try reader.text(),
+                    outcome: Array(change.values.prefix(count ?? .max)),
+                    output: count.map { Array(change.values.dropFirst($0)) }))
+        case "kept": self = .keep(definition: try reader.text(), arguments: try reader.value())
+        case "retry": self = .retry(at: try reader.number(), client: try reader.number())
+        case "past":
+            self = .past(
+                attempt: try reader.number(), hasBegun: try reader.number() != 0,
+                retriesLeft: try reader.optionalNumber())
+        default: throw change.unknownKind
+        }
+    }
+}
+
+extension EnqueuedJob.Past {
+    fileprivate var numbers: [Int64] { [attempt, snoozes, retriesLeft ?? -1, crashes, deaths, absences] }
+
+    fileprivate init(reading reader: inout ChangeReader) throws(WireError) {
+        self.init(
+            attempt: try reader.number(), snoozes: try reader.number(),
+            retriesLeft: try reader.optionalNumber(), crashes: try reader.number(),
+            deaths: try reader.number(), absences: try reader.number())
+    }
+}
+
+extension ChangeReader {
+    /// A negative number stands for nil.
+    fileprivate mutating func optionalNumber() throws(WireError) -> Int64? {
+        let read = try number()
+        return read < 0 ? nil : read
+    }
+
+    fileprivate mutating func version(upTo latest: Int64) throws(WireError) -> Int64 {
+        let read = try number()
+        guard (1...latest).contains(read) else {
+            throw WireError("it has a job of the version \(read); use a newer release")
+        }
+        return read
+    }
+}
