@@ -124,7 +124,6 @@ final class EnqueuedJob: Waiting {
     var hasBegun = false
     /// The state in which `JobAccounts` has counted it.
     var counted = State.waiting
-    var isGone = false
     /// Whether it counts among the `turns` of its rate, and among the holders of its limit.
     var hasTurn = false
     var hasPlace = false

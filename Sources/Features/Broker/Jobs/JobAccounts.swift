@@ -66,30 +66,37 @@ struct JobAccounts {
 
 /// The jobs in the order of their numbers, for pages that begin anywhere.
 struct JobIndex {
-    private var jobs: [EnqueuedJob] = []
-    private var gone = 0
-
-    mutating func append(_ job: EnqueuedJob) { jobs.append(job) }
-
-    mutating func remove(_ job: EnqueuedJob) {
-        (job.isGone, job.arguments, job.outcome, job.output, job.definition) = (true, nil, [], [], nil)
-        gone += 1
-        guard 4 * gone > jobs.count else { return }
-        jobs.removeAll(where: \.isGone)
-        gone = 0
+    struct Entry {
+        let number: Int64
+        /// Nil once it is removed. So each job is freed at once, and closing the gaps looks at none.
+        var job: EnqueuedJob?
     }
 
-    /// Some of them may be gone.
-    func jobs(after first: Int64 = 0, before end: Int64 = .max) -> ArraySlice<EnqueuedJob> {
+    private var all: [Entry] = []
+    private var gaps = 0
+
+    mutating func append(_ job: EnqueuedJob) { all.append(Entry(number: job.number, job: job)) }
+
+    mutating func remove(_ job: EnqueuedJob) {
+        (job.arguments, job.outcome, job.output, job.definition) = (nil, [], [], nil)
+        let found = place { $0 >= job.number }
+        all[found] = Entry(number: job.number, job: nil)
+        gaps += 1
+        guard 2 * gaps > all.count else { return }
+        all.removeAll { $0.job == nil }
+        gaps = 0
+    }
+
+    func entries(after first: Int64 = 0, before end: Int64 = .max) -> ArraySlice<Entry> {
         let start = place { $0 > first }
-        return jobs[start..<max(start, place { $0 >= end })]
+        return all[start..<max(start, place { $0 >= end })]
     }
 
     private func place(where isReached: (Int64) -> Bool) -> Int {
-        var (low, high) = (0, jobs.count)
+        var (low, high) = (0, all.count)
         while low < high {
             let middle = (low + high) / 2
-            if isReached(jobs[middle].number) { high = middle } else { low = middle + 1 }
+            if isReached(all[middle].number) { high = middle } else { low = middle + 1 }
         }
         return low
     }

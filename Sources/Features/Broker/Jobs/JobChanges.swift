@@ -63,15 +63,15 @@ extension Jobs {
         let isForced = try arguments.flag("force") == true || isOne
         // Jobs that are enqueued meanwhile are left alone.
         let until = try arguments.number("until", in: 0...Int64.max - 1) ?? state.lastNumber
-        var (rest, code) = (ArraySlice<EnqueuedJob>(), JobDefinition?.none)
+        var (rest, code) = (ArraySlice<JobIndex.Entry>(), JobDefinition?.none)
         if action == .update {
             code = state.definitions[try arguments.text("definition") ?? ""]
             guard code != nil else { return host.answer(call, .bool(false)) }
         }
         if !isOne {
-            rest = state.index.jobs(after: try arguments.number("after") ?? 0, before: until + 1)
+            rest = state.index.entries(after: try arguments.number("after") ?? 0, before: until + 1)
         } else if let job = state.jobs[call.name] {
-            rest = [job]
+            rest = [JobIndex.Entry(number: job.number, job: job)]
         } else {
             return host.answer(call, .null)
         }
@@ -80,10 +80,10 @@ extension Jobs {
         rest = []
         var (changed, seen, skipped) = (0, 0, [String: Int]())
         var budget = ScanBudget()
-        for job in page {
+        for entry in page {
             if budget.isSpent { break }
             seen += 1
-            guard filter.matches(job, &budget) else { continue }
+            guard let job = entry.job, filter.matches(job, &budget) else { continue }
             // `update` searches the arguments.
             budget.spend(ScanBudget.row + (code == nil ? 0 : 2 * (job.arguments?.bytes.count ?? 0)))
             var verdict = Verdict.passed

@@ -36,15 +36,13 @@ extension Jobs {
     }
 
     /// Counts the jobs that pass the filter. An action with the `until` and `as_of` of the answer takes no
-    /// job that was enqueued, or has ended, since the count.
+    /// job that was enqueued, has failed or has ended since the count.
     func listCounts(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         let arguments = try call.arguments(among: JobFilter.argumentNames + ["limit"])
-        var filter = try JobFilter(arguments, now: host.now)
-        filter.asOf = min(filter.asOf, host.now)
+        let filter = try JobFilter(arguments, now: host.now)
         let limit = Int(try arguments.number("limit", in: 0...Int64(Limits.listedJobGroupsMax)) ?? 0)
         let count = JobCount(at: host.now, hasGroups: limit > 0)
         let until = state.lastNumber
-        let asOf = filter.asOf
         let scan = JobScans.Scan(call: call, filter: filter, before: until + 1) { job, budget in
             count.add(job, &budget)
             return true
@@ -65,7 +63,7 @@ extension Jobs {
             let answer = NeutralValue(pairs: [
                 "states": .map(count.states.pairs), "not_due": NeutralValue(count.notDue),
                 "not_idempotent": NeutralValue(count.notIdempotent), "functions": .array(functionRows),
-                "errors": .array(errorRows), "until": .int(until), "as_of": .int(asOf),
+                "errors": .array(errorRows), "until": .int(until), "as_of": .int(filter.now),
             ])
             host.answer(call, answer)
         }
@@ -114,7 +112,7 @@ private final class JobCount {
         budget.spend(ScanBudget.look)
         let state = job.state(at: now)
         states[state, default: 0] += 1
-        if state == .scheduled || state == .waiting && job.due > now { notDue += 1 }
+        if job.end == nil, job.run == nil, now < job.notBefore { notDue += 1 }
         if job.end != nil, job.hasBegun, job.definition?.isIdempotent == false { notIdempotent += 1 }
         guard hasGroups else { return }
         budget.spend(ScanBudget.look + job.path.utf8.count)

@@ -67,8 +67,8 @@ struct JobFilter {
     private let search: (whole: String, part: TextSearch)?
     private let errorGroup: ErrorGroup?
     private let since: Microseconds
-    /// Jobs that have ended later are left out, so that an action takes those that were counted for it.
-    var asOf: Microseconds
+    /// Jobs that have changed later are left out, so that an action takes those that were counted for it.
+    private let asOf: Microseconds
     let now: Microseconds
 
     init(_ arguments: Arguments, now: Microseconds) throws(ServiceFailure) {
@@ -100,10 +100,16 @@ struct JobFilter {
         [path, function] + (path.lastIndex(of: ":").map { [String(path[$0...].dropFirst())] } ?? [])
     }
 
+    /// When it has ended, or else when an attempt has failed or its delay was over.
+    private func lastChange(of job: EnqueuedJob) -> Microseconds {
+        if let end = job.end { return end.time }
+        return max(job.errors.last?.time ?? .min, job.wait == .delay && job.due <= now ? job.due : .min)
+    }
+
     func matches(_ job: EnqueuedJob, _ budget: inout ScanBudget) -> Bool {
         budget.spend(ScanBudget.look)
-        guard !job.isGone, state == nil || job.state(at: now) == state,
-            job.end?.time ?? job.enqueued >= since, job.end?.time ?? .min <= asOf,
+        guard state == nil || job.state(at: now) == state,
+            job.end?.time ?? job.enqueued >= since, asOf == .max || lastChange(of: job) <= asOf,
             key == nil || key == job.key
         else { return false }
         if let function, function != job.path {

@@ -52,14 +52,18 @@ final class JobScans {
     /// Returns whether the scan has ended.
     private func advance(_ scan: inout Scan, in state: JobState, _ budget: inout ScanBudget) -> Bool {
         var wantsMore = true
-        for job in state.index.jobs(before: scan.before).reversed() {
+        for entry in state.index.entries(before: scan.before).reversed() {
             guard wantsMore, scan.looksLeft > 0 else {
                 scan.finish(scan.before)
                 return true
             }
             if budget.isSpent { return false }
-            scan.before = job.number
+            scan.before = entry.number
             scan.looksLeft -= 1
+            guard let job = entry.job else {
+                budget.spend(ScanBudget.look)
+                continue
+            }
             if scan.filter.matches(job, &budget) { wantsMore = scan.take(job, &budget) }
         }
         scan.finish(nil)

@@ -14,7 +14,7 @@ extension JobState {
         for (key, held) in heldKeys.sorted(by: { $0.key < $1.key }) {
             write(.hold(key: key, job: held.job, until: held.time))
         }
-        for job in index.jobs() where !job.isGone {
+        for job in index.entries().lazy.compactMap(\.job) {
             write(.add(job.asEnqueued))
             job.steps { write(.step(job: job.id, $0)) }
         }

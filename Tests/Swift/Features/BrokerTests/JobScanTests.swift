@@ -113,6 +113,17 @@ extension NeutralValue {
         #expect(try rig.ids(["state": .string("failed")]) == ["new", "ends later"])
     }
 
+    @Test func aJobThatBecomesDueAfterTheCountIsNotCancelledAsWaiting() throws {
+        try rig.enqueue("counted")
+        try rig.enqueue("due later", ["delay_us": .int(second)])
+        var filter: [String: NeutralValue] = ["state": .string("waiting")]
+        filter["as_of"] = try rig.scan("list_counts", filter).value["as_of"]
+        rig.pass(2 * second, endingTasks: false)
+        #expect(try rig.status("due later") == "waiting")
+        #expect(try rig.call("jobs", "cancel_many", "*", filter).value["changed"] == .int(1))
+        #expect(rig.cancelled == [rig.tasks[0]])
+    }
+
     @Test func ofTooManyFunctionsThoseWithFailuresAreListed() throws {
         for number in 0..<1_010 {
             try rig.enqueue("\(number)", of: "1@m\(number)", ["delay_us": .int(second)])
