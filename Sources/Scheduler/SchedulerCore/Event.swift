@@ -44,6 +44,10 @@ package enum Event: Sendable, BitwiseCopyable {
     /// The task, which has had no attempt, continues the work of others. Its attempts have higher numbers than
     /// theirs, and it is placed as if their executors and workers had died with it.
     case attemptsUsed(TaskHandle, upTo: UInt32, crashes: UInt8, deaths: UInt8)
+    /// See `SingleAttempts.swift`. It is not stored, so a restored session needs it before its tasks.
+    case repeatsForbidden(SessionHandle)
+    /// The session shares the slots with others as one of so many that act for the same client.
+    case shareSplit(SessionHandle, among: UInt32)
     /// All records up to this number of `Action.record` are in the store.
     case recorded(upTo: UInt64)
     /// The session of a client has ended. All its tasks are dropped, each with a `forget` in this turn or a

@@ -126,6 +126,8 @@ package struct Scheduler: ~Copyable {
             sessions[session.row].watermark = max(sessions[session.row].watermark, last)
         case .attemptsUsed(let task, let last, let crashes, let deaths):
             noteAttemptsUsed(of: task, upTo: last, crashes: crashes, deaths: deaths)
+        case .repeatsForbidden(let session): sessions[session.row].forbidsRepeats = true
+        case .shareSplit(let session, let count): queues.shares.split(session.row, among: Int(count))
         case .recorded(let number):
             recorded(upTo: number, now: now, into: &actions)
         case .workerDraining(let worker):

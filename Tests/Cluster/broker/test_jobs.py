@@ -246,3 +246,9 @@ def test_the_jobs_of_each_version_are_read(cluster, version):
     eventually(lambda: jobs["retried"].status().ended, "the retried job runs")
     details = jobs["retried"].details()
     assert [attempt for attempt, _, _ in details.errors] == [1, 2, 3, 4]
+    if version == "2":
+        return
+    assert client.enqueue(abs, 1, key="held").id == jobs["held"].id
+    assert jobs["backoff"].status().due - jobs["backoff"].details().errors[0][1] >= timedelta(days=20)
+    assert (jobs["replaced"].status().limit, jobs["replaced"].run_now()) == ("one", True)
+    assert [jobs[key].result(SECONDS).stdout for key in ("replaced", "recalled")] == [b"new\n"] * 2

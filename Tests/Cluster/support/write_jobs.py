@@ -40,10 +40,23 @@ def fill(client):
     client.find_jobs(function="sh").pause()
     retried.update(isthmus.command("sh", "-e"))
     retried.retry()
+    leave_between_attempts(enqueue)
     client.queue("paused").pause()
     client.schedule("paused", AGES, echo).pause()
     pending = enqueue(echo, "2", key="pending", affinity={"for": "pending"})
     eventually(lambda: stopped.status().ended and pending.status().task, "all is stored")
+
+
+def leave_between_attempts(enqueue):
+    echo, absent = isthmus.command("echo"), {"for": "pending"}
+    enqueue(echo, key="held", keep_key=AGES).result()
+    backoff = enqueue(isthmus.command("false"), key="backoff", retries=1, backoff=timedelta(days=40))
+    eventually(lambda: backoff.details().errors, "it fails")
+    for text in "old", "new":
+        enqueue(echo, text, key="replaced", replace=True, delay=AGES, limit=isthmus.Limit("one"))
+    enqueue(echo, "old", key="recalled", replace=True, affinity=absent)
+    recalled = enqueue(echo, "new", key="recalled", replace=True, affinity=absent)
+    eventually(lambda: recalled.status().task, "it has a task")
 
 
 def main():

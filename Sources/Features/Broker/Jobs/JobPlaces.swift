@@ -45,6 +45,15 @@ final class JobPlaces {
         handOn(name)
     }
 
+    /// The job ends its task in `body`, and keeps its place for the next one. Only the leader does this, so
+    /// no stored job has a place without a task.
+    func keepPlace(of job: EnqueuedJob, during body: () -> Void) {
+        guard job.hasPlace else { return body() }
+        limits[job.rules.limit]?.holders += 1
+        body()
+        job.hasPlace = true
+    }
+
     private func handOn(_ name: String) {
         while let limit = limits[name] {
             guard let job = limit.waiting?.first as? EnqueuedJob else {

@@ -106,8 +106,10 @@ extension Jobs {
             wait(.backoff, until: host.now + retries.delay(retries.count - left + 1), with: past, job, host)
             return true
         }
-        wait(.backoff, until: host.now, with: past, job, host)
-        // It is not to blame for the backlog that it would join.
+        // It stays ahead of the jobs that became due after it.
+        state.places.keepPlace(of: job) {
+            wait(.backoff, until: min(job.due, host.now), with: past, job, host)
+        }
         job.rank = 0
         return true
     }
@@ -178,7 +180,7 @@ extension Jobs {
             return end(job, as: .cancelled, "", host)
         }
         noteInterruption(of: job, host)
-        record(.requeue, of: job, host)
+        state.places.keepPlace(of: job) { record(.requeue, of: job, host) }
     }
 
     private func wait(

@@ -24,11 +24,6 @@ extension Scheduler {
         return session
     }
 
-    /// The session shares the slots with others as one of so many that act for the same client.
-    package mutating func splitShare(of session: SessionHandle, among count: Int) {
-        queues.shares.split(session.row, among: count)
-    }
-
     package func incarnation(of session: SessionHandle) -> UInt64 {
         precondition(sessions.isCurrent(session), "a stale session handle has no incarnation")
         return sessions[session.row].incarnation

@@ -6,11 +6,6 @@
 import TaskModel
 
 extension Scheduler {
-    /// It is not stored, so call it for a restored session too, before its tasks are replayed.
-    package mutating func forbidRepeats(in session: SessionHandle) {
-        sessions[session.row].forbidsRepeats = true
-    }
-
     func isNeverRepeated(_ task: TaskRow) -> Bool {
         sessions[tasks[task].session].forbidsRepeats && !tasks[task].isInternal && !shared.isHost(task)
     }

@@ -196,7 +196,10 @@ final class AttemptEnds: Part {
             if ended.hasOutput {
                 telemetry.history.keepOutput(of: head.attempt, ended.outcome, isLast: verdict == .committed)
             }
-            telemetry.feed?.finished(ended, isLast: verdict == .committed, submitted: submitted, at: now)
+            telemetry.feed?.finished(
+                ended, isLast: verdict == .committed,
+                isOfJob: client(head.attempt.task.session)?.hasEnqueuedJobs == true, submitted: submitted,
+                at: now)
         }
         guard verdict == .committed else { return false }
         let ran = Interval.microseconds(Int64(head.ranMicroseconds))

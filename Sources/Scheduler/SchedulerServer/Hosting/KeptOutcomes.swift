@@ -11,6 +11,13 @@ extension Limits {
     static let keptFailureBytesMax = 2 << 20
 }
 
+extension StoredRecord {
+    /// After how long the function of a job asks to be called again; nil if this outcome does not say so.
+    var snooze: Microseconds? {
+        if case .int(let delay)? = exceptionSummary()?["snooze_us"], delay >= 0 { delay } else { nil }
+    }
+}
+
 extension KeptOutcome {
     /// What a client would get of a task that has ended. Its output is kept only after a failure.
     /// - Parameter problem: why the task has no value; empty if it has one.

@@ -222,7 +222,9 @@ final class ServiceHosting: Part {
 
     /// The task of a job is running, or may have run.
     func reportStart(of task: TaskHandle) {
-        services.attemptStarted(AttemptID(task: tasks[task].id, number: tasks[task].attempt))
+        // A worker that returns with the task may only have prefetched it.
+        let isDoubtful = host.awaitsWorkers && core.snapshot(of: task)?.started == false
+        services.attemptStarted(AttemptID(task: tasks[task].id, number: isDoubtful ? 0 : tasks[task].attempt))
     }
 
     /// The outcome of a job's task has been recorded.
@@ -262,7 +264,7 @@ final class ServiceHosting: Part {
         var allowsRetry =
             reported.map { ErrorClasses.allowRetry(options.retryOn, $0.head(), summary: summary, kind: kind) }
             ?? false
-        if outcome.status == .exception, case .int(let delay)? = summary?["snooze_us"], delay >= 0 {
+        if outcome.status == .exception, let delay = reported?.snooze {
             outcome.ending = .snoozed(delay)
         } else if outcome.status == .lost, reason == .executorCrashed || reason == .memoryLimit {
             outcome.ending = .crashed

@@ -61,6 +61,9 @@ final class JobSessions: Part {
     }
 
     private var defined: [SessionID: Defined] = [:]
+    /// Until all workers are back, the core takes each task that one of them brings for begun. So these are
+    /// cancelled once more after that.
+    private var doubtfulCancellations: [TaskID] = []
 
     init(_ tables: Tables, hosting: ServiceHosting, sessions: Sessions, clientRecords: ClientRecords) {
         self.tables = tables
@@ -130,7 +133,7 @@ final class JobSessions: Part {
             keyName: ClientPeer.keyNameOfJobs)
         let handle = tables.openSession(id)
         let client = ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: state.isDurable, now: now)
-        if client.hasEnqueuedJobs { core.forbidRepeats(in: handle) }
+        if client.hasEnqueuedJobs { absorb(.repeatsForbidden(handle)) }
         observer?.accepted(id, client.link)
         peers.insert(client)
         return client
@@ -191,6 +194,9 @@ final class JobSessions: Part {
     /// Does what the services ask for, as far as their entries are stored.
     func performEffects() {
         hosting.follow()
+        if !doubtfulCancellations.isEmpty, !hosting.host.awaitsWorkers {
+            for task in exchange(&doubtfulCancellations, with: []) { perform(.cancel(task, .unlessBegun)) }
+        }
         while let effect = hosting.host.nextEffect() { perform(effect) }
     }
 
@@ -202,12 +208,13 @@ final class JobSessions: Part {
         case .follow(let id):
             if let task = core.task(id) { reportIfEnded(task) } else { hosting.services.taskIsMissing(id) }
         case .splitShare(let id, let count):
-            if let session = core.session(id) { core.splitShare(of: session, among: count) }
+            if let session = core.session(id) { absorb(.shareSplit(session, among: UInt32(count))) }
         case .release(let task):
             if let session = core.session(task.session) {
                 absorb(.released(session, first: task.sequence, count: 1))
             }
         case .cancel(let id, let scope):
+            if scope == .unlessBegun, hosting.host.awaitsWorkers { doubtfulCancellations.append(id) }
             if let task = core.task(id) { absorb(.cancelRequested(task, scope)) }
         case .closeJob(let session): closeJob(session)
         case .message(let message, let session):

@@ -147,7 +147,7 @@ final class Restorer: Part {
         let hello = Hello(
             role: .client, session: session, fields: fields, keyName: keyName.isEmpty ? nil : keyName)
         let client = ClientPeer(hello, handle, nil, peers.absentLink, isDurable: true, now: opened)
-        if client.hasEnqueuedJobs { core.forbidRepeats(in: handle) }
+        if client.hasEnqueuedJobs { absorb(.repeatsForbidden(handle)) }
         peers.insert(client)
         state.sessions.insert(session)
     }

@@ -120,13 +120,17 @@ final class TaskFeed {
     }
 
     /// A worker has reported the end of an attempt.
-    func finished(_ ended: borrowing EndedAttempt, isLast: Bool, submitted: Instant, at now: Instant) {
+    func finished(
+        _ ended: borrowing EndedAttempt, isLast: Bool, isOfJob: Bool, submitted: Instant, at now: Instant
+    ) {
         guard let row = row(ended.report.task) else { return }
         var head = ended.head
         // A chunk of `map` returns the values up to the call that has failed, and describes that one.
         if head.status == .value, head.parts > 1, ended.outcome.exceptionSummary() != nil {
             head.status = .exception
         }
+        // A snooze is no failure, and must not raise an alert.
+        if head.status == .exception, isOfJob, ended.outcome.snooze != nil { head.status = .cancelled }
         var ran = Interval.microseconds(Int64(head.ranMicroseconds))
         // The field of the record ends at 71 minutes.
         if head.ranMicroseconds == .max, let since = started[ended.report.task]?.since {

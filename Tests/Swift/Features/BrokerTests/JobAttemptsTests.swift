@@ -141,6 +141,15 @@ extension HostRig {
         expectNothingLeft()
     }
 
+    @Test(arguments: [false, true]) func anInterruptedJobStaysTheFirstOfItsLimit(crashes: Bool) throws {
+        for id in ["a", "b"] { try rig.enqueue(id, ["limit": .string("account")]) }
+        try rig.failOver(after: second)
+        if crashes { rig.failAttempt(.crashed) } else { rig.takeBackTask(.refused) }
+        #expect(try rig.status("a", "task") != nil && rig.status("b", "task") == nil)
+        for _ in 0..<2 { rig.succeed() }
+        #expect(try rig.status("b") == "succeeded")
+    }
+
     @Test(arguments: [false, true]) func aJobThatCannotRunKeepsNoPlace(isPaused: Bool) throws {
         let account: [String: NeutralValue] = ["limit": .string("a")]
         for id in ["a", "b"] { try rig.enqueue(id, of: "1@shop", account) }
