@@ -43,7 +43,9 @@ package enum Event: Sendable, BitwiseCopyable {
     case sequencesSkipped(SessionHandle, upTo: UInt64)
     /// The task, which has had no attempt, continues the work of others. Its attempts have higher numbers than
     /// theirs, and it is placed as if their executors and workers had died with it.
-    case attemptsUsed(TaskHandle, upTo: UInt32, crashes: UInt8, deaths: UInt8)
+    case attemptsUsed(TaskHandle, upTo: UInt32, crashes: UInt8, deaths: UInt8, absences: UInt8)
+    /// One of those others could not be loaded on this worker.
+    case loadFailed(TaskHandle, on: WorkerHandle)
     /// See `SingleAttempts.swift`. It is not stored, so a restored session needs it before its tasks.
     case repeatsForbidden(SessionHandle)
     /// The session shares the slots with others as one of so many that act for the same client.

@@ -124,8 +124,10 @@ package struct Scheduler: ~Copyable {
             pause(task.row, .forOriginal)
         case .sequencesSkipped(let session, let last):
             sessions[session.row].watermark = max(sessions[session.row].watermark, last)
-        case .attemptsUsed(let task, let last, let crashes, let deaths):
-            noteAttemptsUsed(of: task, upTo: last, crashes: crashes, deaths: deaths)
+        case .attemptsUsed(let task, let last, let crashes, let deaths, let absences):
+            noteAttemptsUsed(of: task, upTo: last, crashes: crashes, deaths: deaths, absences: absences)
+        case .loadFailed(let task, let worker):
+            if isLive(task) { avoid(worker, for: task.row, from: now) }
         case .repeatsForbidden(let session): sessions[session.row].forbidsRepeats = true
         case .shareSplit(let session, let count): queues.shares.split(session.row, among: Int(count))
         case .recorded(let number):

@@ -12,6 +12,7 @@ package struct KeptOutcome: Sendable {
         case crashed
         /// Its worker has died, and the task may be the cause.
         case workerDied
+        /// Its worker has left, or an executor has died that it shared with other tasks.
         case workerLeft
         /// An earlier leader has made the task, and no worker has it.
         case schedulerLost
@@ -38,6 +39,8 @@ package struct KeptOutcome: Sendable {
     /// Of a task without a value: its standard output, standard error, log and traceback.
     package var output: [EncodedValue] = []
     package var ending = Ending.ordinary
+    /// The worker that could not load its function or its arguments.
+    package var unfitWorker: SessionID?
     /// Nil if they do not apply to this outcome.
     package var retries: Retries?
 
@@ -46,18 +49,17 @@ package struct KeptOutcome: Sendable {
     }
 }
 
-/// What happened to the earlier tasks for the same work.
+/// What happened to the earlier tasks for the same work. The scheduler places the next one accordingly.
 package struct TaskPast: Sendable {
-    package let attempts: UInt32
-    /// How often their executors and their workers have died.
-    package let crashes: UInt8
-    package let deaths: UInt8
+    package var attempts: UInt32 = 0
+    /// How many have ended as `crashed`, `workerDied` and `workerLeft`.
+    package var crashes: UInt8 = 0
+    package var deaths: UInt8 = 0
+    package var absences: UInt8 = 0
+    /// The latest last.
+    package var unfitWorkers: [SessionID] = []
 
-    package init(attempts: UInt32, crashes: UInt8, deaths: UInt8) {
-        self.attempts = attempts
-        self.crashes = crashes
-        self.deaths = deaths
-    }
+    package init() {}
 }
 
 /// A service that decides itself whether work is tried again. Each of its tasks makes one attempt.

@@ -19,6 +19,8 @@ extension Limits {
     static let scannedJobsMax = 4_096
     /// How long a session and a definition stay after their last task. Executors keep the code meanwhile.
     static let definitionIdleTime: Microseconds = 60_000_000
+    /// As many as the scheduler looks at when it places a task.
+    static let unfitWorkersKeptMax = placementProbesMax
     /// More than any cluster has slots.
     static let limitCountMax: Int64 = 1_000_000
     /// A rate remembers the time of so many starts.

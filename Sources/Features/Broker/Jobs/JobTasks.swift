@@ -19,10 +19,14 @@ extension Jobs {
     func template(of task: TaskID) -> Job? { state.tasks[task]?.definition?.template }
 
     func past(of task: TaskID) -> TaskPast? {
-        guard let past = state.tasks[task]?.past, past != EnqueuedJob.Past() else { return nil }
-        return TaskPast(
-            attempts: UInt32(clamping: past.attempt), crashes: UInt8(clamping: past.crashes),
-            deaths: UInt8(clamping: past.deaths))
+        guard let job = state.tasks[task], job.past != EnqueuedJob.Past() else { return nil }
+        var past = TaskPast()
+        past.attempts = UInt32(clamping: job.past.attempt)
+        past.crashes = UInt8(clamping: job.past.crashes)
+        past.deaths = UInt8(clamping: job.past.deaths)
+        past.absences = UInt8(clamping: job.past.absences)
+        past.unfitWorkers = unfitWorkers[job.id] ?? []
+        return past
     }
 
     // MARK: Starts
@@ -74,6 +78,8 @@ extension Jobs {
         if outcome.status == .cancelled { return requeue(job, host) }
         if case .schedulerLost = outcome.ending { return resume(job, after: outcome, host) }
         noteStart(of: job, attempt: Int64(outcome.attempt), host)
+        let known = (unfitWorkers[job.id] ?? []).suffix(Limits.unfitWorkersKeptMax - 1)
+        unfitWorkers[job.id] = outcome.unfitWorker.map { known + [$0] }
         if case .snoozed(let delay) = outcome.ending {
             var past = job.past
             past.attempt = max(past.attempt - 1, 0)
@@ -118,7 +124,7 @@ extension Jobs {
         switch ending {
         case .workerDied:
             "; the job ran on \(job.past.deaths + 1) workers when they died, so it is likely to be why"
-        case .workerLeft: "; the job has lost more than \(Limits.workerAbsencesMax) workers"
+        case .workerLeft: "; the job was interrupted more than \(Limits.workerAbsencesMax) times"
         case .ordinary, .snoozed, .crashed, .schedulerLost: ""
         }
     }
@@ -197,6 +203,7 @@ extension Jobs {
         _ job: EnqueuedJob, as how: EnqueuedJob.State, _ error: String, keeping outcome: [EncodedValue] = [],
         output: [EncodedValue] = [], answering unkept: [EncodedValue]? = nil, _ host: ServiceHost
     ) {
+        unfitWorkers[job.id] = nil
         // Before the end, so that no leader finds the key free.
         if how != .cancelled, job.rules.keyHeldFor > 0 {
             record(.hold(key: job.key, job: job.id, until: host.now + job.rules.keyHeldFor), host)

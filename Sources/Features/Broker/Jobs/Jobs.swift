@@ -37,6 +37,8 @@ final class Jobs: TaskFollower {
     let room: JobRoom
     let starter: JobStarter
     let scans = JobScans()
+    /// The workers that could not load each job since its function was last called. It is not stored.
+    var unfitWorkers: [String: [SessionID]] = [:]
     private var waiting: [String: OpenCalls] = [:]
 
     init() {

@@ -34,7 +34,11 @@ extension Scheduler {
         if !isHost { learn(task, report) }
         if backends.isInUse, !isHost, !tasks[task].isGuest { judgeBackend(task, report, now: now) }
         var sequel = isHost ? sequelOfHost(task, report) : sequel(task, report)
-        if sequel == .retry || sequel == .repeatAfterCrash, isNeverRepeated(task) { sequel = .commit }
+        if sequel != .commit, isNeverRepeated(task), tasks[task].flags.contains(.idempotent),
+            sequel == .retry || sequel == .repeatAfterCrash || sequel == .lose
+        {
+            sequel = .commit
+        }
         if report.mayHaveCalled, sequel != .commit || isHost { noteRun(of: task, into: &actions) }
         if tasks[task].isGuest, report.status != .cancelled { noteServed(guest: task) }
         settleShare(task, report)

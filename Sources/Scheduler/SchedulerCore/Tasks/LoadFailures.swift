@@ -45,23 +45,29 @@ extension Scheduler {
     /// Delays the retry after a load error, and notes the worker.
     @inline(never) mutating func retryLoading(_ task: TaskRow, after worker: WorkerHandle, now: Instant) {
         let (row, id) = (tasks[task], taskID(task))
-        var failures = loadFailures[id] ?? LoadFailures()
-        failures.count += 1
-        let known = failures.workers.filter { $0 != worker } + [worker]
-        failures.workers = known.filter { workers.isCurrent($0) }.suffix(Limits.placementProbesMax / 2)
-        // If it has failed everywhere, the workers take turns.
-        if failures.workers.count >= placement.providerCount(row.requirement) {
-            failures.workers = failures.workers.suffix(1)
-        }
-        var (policy, number) = (RetryPolicy.afterLoadErrors, failures.count)
+        loadFailures[id, default: LoadFailures()].count += 1
+        var (policy, number) = (RetryPolicy.afterLoadErrors, loadFailures[id]?.count ?? 1)
         if row.policy != .none {
             policy = policies[row.policy]
             number = UInt32(policy.retries - row.retriesLeft)
         }
         let due = now + policy.delay(retry: number, of: id)
+        avoid(worker, for: task, from: due)
+        delay(task, until: due)
+    }
+
+    /// - Parameter due: when the next attempt may be placed.
+    mutating func avoid(_ worker: WorkerHandle, for task: TaskRow, from due: Instant) {
+        let id = taskID(task)
+        var failures = loadFailures[id] ?? LoadFailures()
+        let known = failures.workers.filter { $0 != worker } + [worker]
+        failures.workers = known.filter { workers.isCurrent($0) }.suffix(Limits.placementProbesMax / 2)
+        // If it has failed everywhere, the workers take turns.
+        if failures.workers.count >= placement.providerCount(tasks[task].requirement) {
+            failures.workers = failures.workers.suffix(1)
+        }
         failures.patienceEnd = due + Limits.untriedWorkerPatience
         loadFailures[id] = failures
-        delay(task, until: due)
     }
 
     /// Of the workers with room where the task has not failed, the one with the fewest attempts.

@@ -16,10 +16,13 @@ extension Scheduler {
         conclude(task, .refused, .sessionClosed, now: now, into: &actions)
     }
 
-    mutating func noteAttemptsUsed(of task: TaskHandle, upTo last: UInt32, crashes: UInt8, deaths: UInt8) {
+    mutating func noteAttemptsUsed(
+        of task: TaskHandle, upTo last: UInt32, crashes: UInt8, deaths: UInt8, absences: UInt8
+    ) {
         guard isLive(task), tasks[task.row].phase.ending == nil, tasks[task.row].attempt == 0 else { return }
         tasks[task.row].attempt = last
         tasks[task.row].crashes = crashes
         for _ in 0..<deaths { _ = tasks[task.row].losses.count(.blamed) }
+        for _ in 0..<absences { _ = tasks[task.row].losses.count(.unblamed) }
     }
 }

@@ -217,7 +217,13 @@ final class ServiceHosting: Part {
     /// Call it when the task of a job has been submitted.
     func tellPast(of task: TaskHandle) {
         guard let past = host.follower(of: tasks[task].id)?.past(of: tasks[task].id) else { return }
-        absorb(.attemptsUsed(task, upTo: past.attempts, crashes: past.crashes, deaths: past.deaths))
+        absorb(
+            .attemptsUsed(
+                task, upTo: past.attempts, crashes: past.crashes, deaths: past.deaths, absences: past.absences
+            ))
+        for worker in past.unfitWorkers.compactMap({ worker($0) }) {
+            absorb(.loadFailed(task, on: worker.handle))
+        }
     }
 
     /// The task of a job is running, or may have run.
@@ -275,9 +281,11 @@ final class ServiceHosting: Part {
             allowsRetry = true
         }
         guard allowsRetry else { return }
+        let isLoadError = reason == .functionNotLoadable || reason == .argumentsNotLoadable
+        if isLoadError { outcome.unfitWorker = reported?.head().worker }
         let backoff = Backoff(
             milliseconds: options.backoffMilliseconds, upTo: options.backoffMaxMilliseconds,
-            afterLoadError: reason == .functionNotLoadable || reason == .argumentsNotLoadable)
+            afterLoadError: isLoadError)
         outcome.retries = KeptOutcome.Retries(count: Int64(UInt16(clamping: options.retries))) {
             [id = entry.id] retry in
             backoff.delay(retry: UInt32(clamping: retry), of: id).nanoseconds / 1_000
