@@ -6,7 +6,7 @@ import Foundation
 import Isthmus
 
 struct Plan: Decodable {
-    enum Measurement: String, Decodable { case single, many, array, handle, memory, echo }
+    enum Measurement: String, Decodable { case single, many, array, handle, typed, memory, echo }
 
     let measurement: Measurement
     let python: String
@@ -43,6 +43,7 @@ struct Benchmark {
         case .many: try await compare(many(), rounds: plan.rounds)
         case .array: try await compare(array(), rounds: plan.rounds)
         case .handle: try await compare(handle(), rounds: plan.rounds)
+        case .typed: try await compare(TypedCalls.contenders(client, calls: plan.size), rounds: plan.rounds)
         case .memory: try await memory()
         case .echo: try await echo()
         }

@@ -23,6 +23,7 @@ PLANS = {
     "many": (20_000, 5),
     "array": (1_250_000, 3),
     "handle": (500, 11),
+    "typed": (100, 101),
     "memory": (1_000_000, 1),
 }
 
@@ -47,6 +48,9 @@ def rows(measurement: str, size: int, figures: dict[str, float]) -> Iterator[Row
         for side in ("Swift", "Python"):
             what = f"growth of the {side} process over {figures['handles']:,.0f} handles"
             yield Row(what, figures[side.lower()] / 2**20, "MiB")
+    elif measurement == "typed":
+        for way, words in {"task": "a typed task", "pool": "a typed call of a pool"}.items():
+            yield Row(words, figures[f"typed {way}"] * 1e6, "µs", "untyped", figures[way] * 1e6)
     elif measurement == "handle":
         ways = {"actor": "of an actor", "handle": "on a handle", "binding": "through bindings"}
         theirs = figures["socket"] * 1e6

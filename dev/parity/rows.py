@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from row import Row
 from service_rows import SERVICE_ROWS
+from typed_rows import TYPED_ROWS
 
 _TYPED = "In Swift, the caller specifies the type of a value"
 _CONCURRENT = "From Python's `concurrent.futures`; Swift has `await`, task groups and streams"
@@ -365,7 +366,7 @@ ROWS: dict[str, list[Row]] = {
             "Client.actorPool*; ActorPool*",
             "`anyActor` is for Swift's bindings. Those of Python take the pool itself",
         ),
-        Row("batching, and a bound on a pool's queue", "Serving*", "ServingOptions*"),
+        Row("batching, and a bound on a pool's queue", "Serving*; batched", "ServingOptions*"),
         Row("the status of a pool", "ActorPool.status; PoolStatus*", "ActorPool.status; ActorPool.Status*"),
         Row("a full pool", "PoolFull", "IsthmusError.refused", "Swift: with the code `.poolFull`"),
         Row(
@@ -395,6 +396,7 @@ ROWS: dict[str, list[Row]] = {
         Row("a stream of an actor", "ActorMethod.stream", "RemoteActor.stream*"),
     ],
     **SERVICE_ROWS,
+    **TYPED_ROWS,
     "Inside a task": [
         Row("GPUs", "get_devices", "TaskContext.currentDevices; TaskContext.devices"),
         Row(

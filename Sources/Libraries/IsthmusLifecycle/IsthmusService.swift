@@ -5,24 +5,24 @@ internal import Synchronization
 
 /// A client that lives as long as a server, as a service of swift-service-lifecycle.
 ///
-///     let python = IsthmusService(.embedded(project: "python"), logger: logger)
-///     router.get("length") { _, _ in
-///         "\(try await python.client.submit(.python("math:hypot"), 3, 4, as: Double.self).value)"
-///     }
-///     let app = Application(router: router, services: [python])
+///     let python = IsthmusService(.embedded(Shop.self), logger: logger)
+///     router.get("size") { _, _ in try await python.submit(Shop.describe(size: 3_000_000)).value }
+///     try await Application(router: router, services: [python.started()]).runService()
 ///
 /// It outlives restarts of the cluster: what was pending fails with `IsthmusError.sessionLost`, and later
 /// calls work. A graceful shutdown waits for the unfinished tasks, and a cancellation drops them.
-public final class IsthmusService: Service {
+public final class IsthmusService: Service, ClientProvider {
     /// A group starts all its services at once, so after this time one that has not run is in none.
     private static let unstartedWarningDelay = Duration.seconds(2)
 
     private let source: Source
     let logger: Logger
     private let hasRun = Atomic(false)
+    private let opening = ClientMutex<Task<Void, Never>?>(nil)
     private let opened = Promise<Client>()
+    let pools = ServicePools()
 
-    /// Starts nothing; `run` does.
+    /// Starts nothing; `run` or `started` does.
     ///
     /// - Parameters:
     ///   - source: the cluster to start or to connect to.
@@ -32,14 +32,15 @@ public final class IsthmusService: Service {
         (self.source, self.logger) = (source, logger)
     }
 
-    /// The client, which stays the same through restarts. Waits until `run` has made it.
+    /// The client, which stays the same through restarts. Waits until `run` or `started` has made it.
     ///
     /// - Throws: the error with which the start has failed, or `CancellationError`.
     public var client: Client {
         get async throws {
-            if !hasRun.load(ordering: .relaxed) {
+            if let result = opened.result { return try result.get() }
+            if !hasBegun {
                 await opened.wait(within: Self.unstartedWarningDelay)
-                if !hasRun.load(ordering: .relaxed), !Task.isCancelled {
+                if !hasBegun, !Task.isCancelled {
                     logger.warning(
                         "a caller waits for an IsthmusService that does not run: list it in services")
                 }
@@ -50,25 +51,77 @@ public final class IsthmusService: Service {
 
     /// Makes the client, and keeps it until a graceful shutdown or a cancellation.
     ///
-    /// - Throws: `IsthmusError` if the cluster cannot be started or reached at first, or if the client ends
-    ///   for good, as when a new scheduler refuses it.
+    /// - Throws: `IsthmusError` if the cluster cannot be started or reached at first, if a pool cannot load
+    ///   at first, or if the client ends for good, as when a new scheduler refuses it.
     public func run() async throws {
         guard !hasRun.exchange(true, ordering: .relaxed) else {
             throw IsthmusError.invalidOptions("an IsthmusService runs only once: make another one")
         }
+        let opening = beginOpening()
+        await cancelWhenGracefulShutdown {
+            await withTaskCancellationHandler {
+                await opening.value
+            } onCancel: {
+                opening.cancel()
+            }
+        }
         let client: Client
         do {
-            client = try await cancelWhenGracefulShutdown { try await self.source.open(self.logger) }
-        } catch is CancellationError {
-            return opened.resolve(.failure(IsthmusError.closed))
+            client = try await opened.value
+        } catch IsthmusError.closed where opening.isCancelled {
+            return
+        }
+        do {
+            try await withThrowingTaskGroup { group in
+                group.addTask { try await self.pools.keepLoaded() }
+                group.addTask {
+                    if let error = await cancelWhenGracefulShutdown({ await client.end() }) { throw error }
+                }
+                try await group.next()
+                group.cancelAll()
+            }
         } catch {
-            opened.resolve(.failure(error))
+            await client.close()
             throw error
         }
-        client.logFailures(in: logger)
-        opened.resolve(.success(client))
-        if let error = await cancelWhenGracefulShutdown({ await client.end() }) { throw error }
         await client.shutdown()
+    }
+
+    /// Starts the cluster unless it runs already, waits until the pools have loaded, and returns this service.
+    ///
+    ///     try await Application(router: router, services: [python.started()]).runService()
+    ///
+    /// A server then listens only when it can answer. A test or a script needs nothing else: without `run`,
+    /// the cluster lives until the service and its pools are gone, or until the program ends.
+    ///
+    /// - Throws: the error with which the cluster or a pool has failed to start, or `CancellationError`.
+    @discardableResult
+    public func started() async throws -> IsthmusService {
+        _ = beginOpening()
+        _ = try await opened.value
+        try await pools.load()
+        return self
+    }
+
+    /// The client belongs to no caller of `started`, so it is made in a Swift task of its own.
+    private func beginOpening() -> Task<Void, Never> {
+        opening.withLock { opening in
+            let task = opening ?? Task { await open() }
+            opening = task
+            return task
+        }
+    }
+
+    private var hasBegun: Bool { opening.withLock { $0 != nil } }
+
+    private func open() async {
+        do {
+            let client = try await source.open(logger)
+            client.logFailures(in: logger)
+            opened.resolve(.success(client))
+        } catch {
+            opened.resolve(.failure(error is CancellationError ? IsthmusError.closed : error))
+        }
     }
 
     /// A value that is made on first use, and again after each restart of the cluster. It is for what ends

@@ -50,6 +50,23 @@ extension IsthmusService {
                 })
         }
 
+        /// A cluster on this machine with the modules and packages of a folder, as in `.embedded(Shop.self)`.
+        /// `configure` makes further settings; see ``init(configuration:)``.
+        public static func embedded(
+            _ project: any PythonProject.Type, slots: Int? = nil,
+            _ configure: (inout Client.Configuration) -> Void = { _ in }
+        ) -> Source {
+            Source(configuration: .embedded(project, slots: slots, configure))
+        }
+
+        /// A cluster that runs elsewhere, which gets the modules and packages of a folder.
+        public static func connect(
+            _ address: String, keys: String? = nil, _ project: any PythonProject.Type,
+            _ configure: (inout Client.Configuration) -> Void = { _ in }
+        ) -> Source {
+            Source(configuration: .connect(address, keys: keys, project, configure))
+        }
+
         /// A cluster that runs elsewhere. The arguments are those of `Client(connecting:)`.
         public static func connect(
             _ address: String, keys: String? = nil, project: String? = nil, packages: [String] = [],

@@ -21,17 +21,17 @@ struct Trained: Codable, Sendable {
 }
 
 var registry = TaskRegistry()
-registry.register("answer") { 42 }
+registry.register(SwiftFunction<() -> Int>("answer")) { 42 }
 registry.register("tokenize") { (text: String) -> [String] in text.split(separator: " ").map(String.init) }
-registry.register("add") { (a: Int, b: Int) in a + b }
-registry.register("mirrored") { (point: Point, scale: Double?) async throws -> Point in
+registry.register(SwiftFunction<(Int, Int) -> Int>("add")) { a, b in a + b }
+registry.register(SwiftFunction<(Point, Double?) -> Point>("mirrored")) { point, scale in
     await Task.yield()
     return Point(x: point.y * (scale ?? 1), y: point.x * (scale ?? 1))
 }
 registry.register("total") { (numbers: [Double]) in numbers.reduce(0, +) }
 registry.register("reversed") { (numbers: [Int]) -> [Int] in numbers.reversed() }
 registry.register("flipped") { (point: Point) in Point(x: point.y, y: point.x) }
-registry.register("add1") { (a: Int) in a + 1 }
+registry.register(SwiftFunction<(Int) -> Int>("add1")) { a in a + 1 }
 registry.register("nothing") { (_: Int) in }
 registry.register("throws") { (text: String) throws -> Int in throw Oops(description: text) }
 struct EmptyShelf: LocalizedError { var errorDescription: String? { "the shelf is empty" } }
@@ -52,7 +52,7 @@ registry.register("spins") { (_: Double, marker: String) -> Int in
     _ = FileManager.default.createFile(atPath: marker, contents: nil)
     while true {}
 }
-registry.register("prints") { (text: String) in
+registry.register(SwiftFunction<(String) -> Void>("prints")) { text in
     print(text)
     print("without an end", terminator: "")
     FileHandle.standardError.write(Data("to standard error\n".utf8))

@@ -122,7 +122,7 @@ extension Client.Configuration {
     fileprivate func settings() throws(IsthmusError) -> ClientSettings {
         let shipment = try Shipment(
             pythonModules, workingDirectory, PythonLogRecord.environment(environment, for: logger),
-            maxTasks: maxTasksPerChild, packages: packages, project: project)
+            maxTasks: maxTasksPerChild, packages: packages, project: project, moduleFolder: moduleFolder)
         return ClientSettings(
             address: address ?? "", keys: keys, name: name, initializer: initializer,
             forwardOutput: forwardOutput

@@ -71,6 +71,8 @@ extension Client {
         public var durability: Durability?
         /// Paths of Python modules and packages that are sent to the workers for this client.
         public var pythonModules: [String] = []
+        /// The folder of a `PythonProject`. It is sent whole, so that modules find the files beside them.
+        var moduleFolder: String?
         /// A folder that is sent likewise. Python tasks run in the copy and import from it.
         public var workingDirectory: String?
         /// Environment variables for this client's Python tasks.

@@ -165,7 +165,7 @@ public struct PythonBinding {
         return try await client.createActor(constructor, encoded(for: constructor), options)
     }
 
-    private func function(in module: String) -> TaskFunction { .python("\(module):\(name)", hints: true) }
+    func function(in module: String) -> TaskFunction { .python("\(module):\(name)", hints: true) }
 
     nonisolated(nonsending) private func submit<Value: Decodable & Sendable>(
         _ function: TaskFunction, _ client: Client, _ options: TaskOptions
@@ -182,9 +182,9 @@ public struct PythonBinding {
         return try encoder.finish(keywords: named())
     }
 
-    private func listed() throws -> [any Encodable] { try positional.map { try Self.typed($0) } }
+    func listed() throws(IsthmusError) -> [any Encodable & Sendable] { try positional.map(Self.typed) }
 
-    private func named() throws -> [String: any Encodable & Sendable] {
+    func named() throws(IsthmusError) -> [String: any Encodable & Sendable] {
         var named: [String: any Encodable & Sendable] = [:]
         for (keyword, value) in keywords
         where named.updateValue(try Self.typed(value), forKey: keyword) != nil {
@@ -193,8 +193,8 @@ public struct PythonBinding {
         return named
     }
 
-    private static func typed(_ value: Any?) throws -> any Encodable & Sendable {
-        if let argument = value as? TaskArgument { return argument }
+    private static func typed(_ value: Any?) throws(IsthmusError) -> any Encodable & Sendable {
+        if let argument = value as? TaskArgument { return argument.content }
         if value is Omitted { return Omitted() }
         throw IsthmusError.argumentNotEncodable(
             path: "", problem: "only an interpreter takes arguments of any type")

@@ -72,6 +72,20 @@ struct CodeFiles: Sendable {
         sources[Self.working] = URL(filePath: workingDirectory).absoluteURL.path
     }
 
+    /// Adds all that the folder contains to the modules.
+    mutating func add(moduleFolder folder: String) throws(IsthmusError) {
+        guard let names = try? FileManager.default.contentsOfDirectory(atPath: folder) else {
+            throw .invalidOptions(
+                "the folder of Python modules \(folder) cannot be read: copy the folders that end in "
+                    + "`.resources` along with the program")
+        }
+        for name in names {
+            guard let other = sources["py_modules/\(name)"] else { continue }
+            throw .invalidOptions("pythonModules has \(other), but \(folder) has a module with that name")
+        }
+        sources["py_modules"] = URL(filePath: folder).absoluteURL.path
+    }
+
     /// The files as they are now. Nothing is read if they are too many or too large.
     func read() throws(IsthmusError) -> [String: File] {
         if let inherited { return inherited.files }

@@ -57,7 +57,7 @@ final class Shipment: Sendable {
 
     convenience init(
         _ modules: [String], _ workingDirectory: String?, _ environment: [String: String], maxTasks: Int?,
-        packages: [String], project: String?
+        packages: [String], project: String?, moduleFolder: String? = nil
     ) throws(IsthmusError) {
         if let maxTasks, maxTasks < 1 { throw .invalidOptions("maxTasksPerChild must be at least 1") }
         // The messages show no values, which may be secrets.
@@ -73,7 +73,8 @@ final class Shipment: Sendable {
                         + "send it as a file")
             }
         }
-        let sources = try CodeFiles(modules: modules, workingDirectory: workingDirectory)
+        var sources = try CodeFiles(modules: modules, workingDirectory: workingDirectory)
+        if let moduleFolder { try sources.add(moduleFolder: moduleFolder) }
         self.init(
             sources, environment, maxTasks, State(files: try sources.read()),
             packages: try PackageRequest.text(

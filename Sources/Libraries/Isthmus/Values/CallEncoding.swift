@@ -39,6 +39,12 @@ struct CallEncoder {
     }
 
     mutating func append(_ argument: some Encodable) throws(IsthmusError) {
+        // Comparing types is faster than casts that fail.
+        if type(of: argument) == BoundArguments.self, let bound = argument as? BoundArguments {
+            if let problem = bound.problem { throw problem }
+            for argument in bound.positional { try append(argument) }
+            return
+        }
         positional.append(try encode(argument, "argument \(positional.count + 1)"))
     }
 

@@ -1,0 +1,89 @@
+/// What runs typed calls: a `Client`, an `IsthmusService`, or the `TaskContext` of a Swift function.
+public protocol ClientProvider: Sendable {
+    /// The client that gets the calls.
+    nonisolated(nonsending) var client: Client { get async throws }
+}
+
+extension Client: ClientProvider {
+    /// This client.
+    public var client: Client { self }
+}
+
+extension TaskContext: ClientProvider {}
+
+extension ClientProvider {
+    /// Submits a call as a task, and returns without waiting for its outcome; see `Client.submit`.
+    @discardableResult
+    nonisolated(nonsending) public func submit<Value>(
+        _ call: TaskCall<Value>, options: TaskOptions = TaskOptions()
+    ) async throws -> RemoteTask<Value> {
+        try await client.submit(
+            call.function, call.arguments, keywords: call.arguments.keywords, as: Value.self, options: options
+        )
+    }
+
+    /// Runs a generator as a task, and returns its items; see `Client.stream`.
+    nonisolated(nonsending) public func stream<Item>(
+        _ call: StreamCall<Item>, resumes: Bool = false, options: TaskOptions = TaskOptions()
+    ) async throws -> RemoteStream<Item> {
+        try await client.startStream(
+            call.function, [call.arguments], call.arguments.keywords, resumes: resumes, options: options)
+    }
+
+    /// Hands a call to the cluster, which runs it without this client; see `Client.enqueue`.
+    ///
+    /// - Parameter retries: takes the place of `options.retries`.
+    @discardableResult
+    nonisolated(nonsending) public func enqueue<Value>(
+        _ call: TaskCall<Value>, retries: TaskOptions.Retries? = nil, options: TaskOptions = TaskOptions()
+    ) async throws -> TypedJob<Value> {
+        var options = options
+        options.retries = retries ?? options.retries
+        let enqueued = try await client.enqueue(
+            call.function, call.arguments, keywords: call.arguments.keywords, options: options)
+        return TypedJob(clusterJob: enqueued)
+    }
+
+    /// The job with this id, which any client may have enqueued. This does not ask the scheduler, so a wrong
+    /// id or type is an error of the job's methods.
+    nonisolated(nonsending) public func job<Value>(
+        _ id: String, as type: Value.Type
+    ) async throws -> TypedJob<Value> {
+        TypedJob(clusterJob: try await client.job(id))
+    }
+
+    /// Makes the cluster run a call at each tick; see `Client.schedule`.
+    @discardableResult
+    nonisolated(nonsending) public func schedule<Value>(
+        _ name: String, _ timing: ClusterSchedule.Timing, _ call: TaskCall<Value>,
+        missed: ClusterSchedule.Missed = .once, overlap: ClusterSchedule.Overlap = .allow,
+        options: TaskOptions = TaskOptions()
+    ) async throws -> ClusterSchedule {
+        try await client.schedule(
+            name, timing, call.function, call.arguments, keywords: call.arguments.keywords, missed: missed,
+            overlap: overlap, options: options)
+    }
+}
+
+/// A job that knows the type of its value.
+public struct TypedJob<Value: Decodable & Sendable>: Sendable {
+    /// The same job without its type, which can be retried, changed or deleted.
+    public let clusterJob: ClusterJob
+
+    /// What `job(_:as:)` takes, in any program.
+    public var id: String { clusterJob.id }
+
+    /// Suspends until the job has ended, and returns its value; see `ClusterJob.result`.
+    public func result(timeout: Duration? = nil) async throws -> Value {
+        try await clusterJob.result(as: Value.self, timeout: timeout)
+    }
+
+    /// The state and progress of the job.
+    public func status() async throws -> JobStatus { try await clusterJob.status() }
+
+    /// Stops the job; see `ClusterJob.cancel`.
+    @discardableResult
+    public func cancel(running: Bool = true) async throws -> Bool {
+        try await clusterJob.cancel(running: running)
+    }
+}

@@ -1,0 +1,38 @@
+import FoundationEssentials
+
+/// A generated module that knows its folder of Python: the `Shop` in `.embedded(Shop.self)`.
+public protocol PythonProject {
+    /// The path of the folder. Workers get a copy to import from, and install the packages of its
+    /// `pyproject.toml`, or else of its `requirements.txt`.
+    static var pythonFolder: String { get }
+}
+
+extension Client.Configuration {
+    /// A cluster on this machine with the modules and packages of a folder. `configure` makes further
+    /// settings.
+    public static func embedded(
+        _ project: any PythonProject.Type, slots: Int? = nil, _ configure: (inout Self) -> Void = { _ in }
+    ) -> Self {
+        embedded(slots: slots) {
+            $0.add(folder: project.pythonFolder)
+            configure(&$0)
+        }
+    }
+
+    /// A cluster that is running, which gets the modules and packages of a folder.
+    public static func connect(
+        _ address: String, keys: String? = nil, _ project: any PythonProject.Type,
+        _ configure: (inout Self) -> Void = { _ in }
+    ) -> Self {
+        connect(address, keys: keys) {
+            $0.add(folder: project.pythonFolder)
+            configure(&$0)
+        }
+    }
+
+    private mutating func add(folder: String) {
+        moduleFolder = folder
+        project = ["pyproject.toml", "requirements.txt"].map { "\(folder)/\($0)" }
+            .first { FileManager.default.fileExists(atPath: $0) }
+    }
+}
