@@ -14,7 +14,7 @@ let package = Package(
                 .product(name: "IsthmusEmbedded", package: "isthmus"),
                 .product(name: "Hummingbird", package: "hummingbird"),
             ],
-            resources: [.copy("python")]),
+            plugins: [.plugin(name: "IsthmusBindings", package: "isthmus")]),
         .testTarget(name: "SearchServiceTests", dependencies: ["SearchService"]),
     ]
 )

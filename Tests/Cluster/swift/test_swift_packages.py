@@ -18,7 +18,7 @@ import urllib.request
 from pathlib import Path
 
 import pytest
-from kit.cluster import RELEASE, ROOT, children_of, descendants_of, eventually, is_alive, resident_bytes
+from kit.cluster import ROOT, children_of, descendants_of, eventually, is_alive, resident_bytes
 from kit.ports import free_port
 from kit.servers import bare_python
 
@@ -26,7 +26,6 @@ pytestmark = pytest.mark.xdist_group("swift-packages")
 
 ARTICLE = ROOT / "Sources/Libraries/IsthmusEmbedded/IsthmusEmbedded.docc/GettingStarted.md"
 EXAMPLE = ROOT / "examples/search-service"
-SOURCES = EXAMPLE / "Sources/SearchService"
 DOCUMENTS = [
     "A puppy is playing in the garden",
     "Interest rates rose again",
@@ -45,13 +44,6 @@ def test_the_catalogue_builds_without_warnings(tmp_path):
     subprocess.run([ROOT / "dev/docc.sh", tmp_path], check=True)
     pages = {path.stem for path in tmp_path.glob("data/documentation/isthmusembedded/*.json")}
     assert {"gettingstarted", "client", "isthmusservice"} <= pages
-
-
-def test_the_bindings_of_the_example_are_up_to_date():
-    files = [SOURCES / "python/embedding.py", "-o", SOURCES / "Embedding.swift"]
-    variables = os.environ | {"PYTHONDONTWRITEBYTECODE": "1"}
-    command = [RELEASE / "isthmus", "bindings", "--python", sys.executable, *files, "--check"]
-    subprocess.run(command, env=variables, check=True)
 
 
 def users_machine(folder):
@@ -169,6 +161,7 @@ def test_the_example_passes_its_own_test(tmp_path):
     command = ["swift", "test", *folders, "-debug-info-format", "none"]
     done = subprocess.run(command, env=users_machine(tmp_path), stdout=subprocess.PIPE, text=True, check=True)
     assert "findsADocumentByItsMeaning() passed" in done.stdout
+    assert "savesABackup() passed" in done.stdout
 
 
 @pytest.mark.long

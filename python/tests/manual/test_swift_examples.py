@@ -23,6 +23,8 @@ pytestmark = pytest.mark.xdist_group("swift-examples")
 
 CONTEXT = Path(__file__).with_name("swift_context")
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md")), *sorted(ROOT.glob("Sources/**/*.docc/*.md"))]
+SERVER_GUIDE = ROOT / "docs/guides/swift-service.md"
+PLUGIN_COMMAND = ROOT / "bridge/src/isthmus_bridge/bindings/building/command.py"
 IMPORT = re.compile(r"^import (\w+)", re.MULTILINE)
 #: For a block without imports. A block that shows imports has to show all that it needs.
 USUAL_IMPORTS = ["Foundation", "Hummingbird", "IsthmusEmbedded", "IsthmusGraph", "Metrics"]
@@ -59,8 +61,9 @@ def swift_file(block: Block, name: str) -> str:
         imports, code = ["PackageDescription"], f"let _: Target.Dependency = {code}"
     if "Testing" in imports:
         # A test cannot be a local function.
-        return f'#sourceLocation(file: "{block.page}", line: {block.line})\n{block.code}'
-    context = "ServerContext" if "router." in code else "ClientContext"
+        code = block.code.replace("@testable import App", "")
+        return f'#sourceLocation(file: "{block.page}", line: {block.line})\n{code}'
+    context = "ServerContext" if "router." in code or block.page == SERVER_GUIDE else "ClientContext"
     return "".join(f"import {module}\n" for module in imports) + (
         f"extension {context} {{ @MainActor static func {name}() async throws {{\n"
         f'#sourceLocation(file: "{block.page}", line: {block.line})\n{code}#sourceLocation()\n}} }}\n'
@@ -95,8 +98,11 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("swift-examples")
     guide = blocks("python", [ROOT / "docs/guides/bindings.md"])
     (shop,) = (block.code for block in guide if block.code.startswith("# shop.py"))
-    (folder / "shop.py").write_text(shop + REST_OF_SHOP)
-    for module in (folder / "shop.py", CONTEXT / "httpx.py", Path("packaging")):
+    served = [blocks("python", [ROOT / "README.md"])[0], *blocks("python", [SERVER_GUIDE])]
+    (folder / "python").mkdir()
+    (folder / "python/shop.py").write_text(shop + REST_OF_SHOP + "".join(block.code for block in served))
+    subprocess.run([sys.executable, PLUGIN_COMMAND, folder / "python", folder / "Shop.swift"], check=True)
+    for module in (CONTEXT / "httpx.py", Path("packaging")):
         generate = [RELEASE / "isthmus", "bindings", "--python", sys.executable, module]
         variables = os.environ | {"PYTHONDONTWRITEBYTECODE": "1"}
         output = folder / f"{module.stem.title()}.swift"

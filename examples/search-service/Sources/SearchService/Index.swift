@@ -1,4 +1,3 @@
-import Foundation
 import Hummingbird
 import IsthmusEmbedded
 
@@ -9,35 +8,22 @@ struct Match: ResponseEncodable {
 
 /// The documents and their vectors, in the memory of the server.
 actor Index {
-    nonisolated let python: IsthmusService
-    nonisolated let models: SessionValue<ActorPool>
-    private var vectors: [String: [Double]] = [:]
+    private let models: TypedPool<Embedding.Embedder>
+    private(set) var vectors: [String: [Double]] = [:]
 
-    init() {
-        let folder = Bundle.module.bundlePath + "/python"
-        python = IsthmusService(.embedded(project: folder, pythonModules: [folder + "/embedding.py"]))
-        // Two processes with the model. One that dies starts again, and no request fails.
-        models = python.perSession { client in
-            let pool = try await client.actorPool(
-                .python("embedding:Embedder"), "sentence-transformers/all-MiniLM-L6-v2", size: 2,
-                options: ActorOptions(restarts: .max, repeatsCalls: true),
-                serving: ServingOptions(batching: ["embed": 32], maximumWaiting: 200))
-            try await pool.ready()
-            return pool
-        }
+    /// Two processes have the model. One that dies starts again, and no request fails.
+    init(_ python: IsthmusService) {
+        models = python.pool(
+            Embedding.Embedder.make(model: "sentence-transformers/all-MiniLM-L6-v2"), size: 2,
+            options: .init(restarts: .max, repeatsCalls: true), serving: .init(maximumWaiting: 200))
     }
 
-    func add(_ text: String) async throws { vectors[text] = try await vector(of: text) }
+    func add(_ text: String) async throws { vectors[text] = try await models.embed(text: text) }
 
     /// All vectors have the length 1, so their dot product is the cosine of their angle.
     func best(for text: String) async throws -> [Match] {
-        let query = try await vector(of: text)
+        let query = try await models.embed(text: text)
         let matches = vectors.map { Match(text: $0, score: zip($1, query).reduce(0) { $0 + $1.0 * $1.1 }) }
         return Array(matches.sorted { $0.score > $1.score }.prefix(3))
-    }
-
-    /// The pool joins the lists of all requests that wait, so the model computes them together.
-    private func vector(of text: String) async throws -> [Double] {
-        try await Embedding.Embedder(models.value.anyActor).embed(texts: [text])[0]
     }
 }

@@ -3,35 +3,39 @@ import IsthmusEmbedded
 
 @main
 enum SearchService {
-    /// The model reads only the first 256 tokens.
-    static let textBytesMax = 1000
-
     static func main() async throws {
-        let index = Index()
-        let router = Router()
+        let python = IsthmusService(.embedded(Embedding.self))
+        let index = Index(python)
+        let router = Router().add(middleware: PythonErrors())
         router.post("documents") { request, _ in
-            let text = String(buffer: try await request.body.collect(upTo: textBytesMax))
-            try await serving(text, index.add)
+            // The model reads only the first 256 tokens.
+            try await index.add(String(buffer: request.body.collect(upTo: 1000)))
             return HTTPResponse.Status.created
         }
         router.get("search") { request, _ in
-            try await serving(String(request.uri.queryParameters["q"] ?? ""), index.best)
+            try await index.best(for: request.uri.queryParameters.require("q"))
         }
-
-        let port = Environment().get("PORT", as: Int.self) ?? 8080
-        var app = Application(
-            router: router, configuration: .init(address: .hostname("127.0.0.1", port: port)),
-            services: [index.python, index.models])
-        app.beforeServerStarts { _ = try await index.models.value }
+        router.post("backups") { _, _ in
+            let backup = await Embedding.backUp(vectors: index.vectors, path: "backup.json")
+            return try await python.enqueue(backup, retries: .init(5, backoff: .seconds(1))).id
+        }
+        router.get("backups/:id") { _, context in
+            "\(try await python.job(context.parameters.require("id"), as: Int.self).result()) documents"
+        }
+        var app = try await Application(router: router, services: [python.started()])
+        app.configuration.address = .hostname(port: Environment().get("PORT", as: Int.self) ?? 8080)
         try await app.runService()
     }
+}
 
-    static func serving<T>(_ text: String, _ work: (String) async throws -> T) async throws -> T {
-        guard (1...textBytesMax).contains(text.utf8.count) else {
-            throw HTTPError(.badRequest, message: "give a text of 1 to \(textBytesMax) bytes")
-        }
-        do { return try await work(text) } catch let error as IsthmusError where error.code == .poolFull {
-            throw HTTPError(.serviceUnavailable)
+/// Answers 503 for a full pool, 504 for a timeout and 500 for an exception, whose traceback is logged.
+struct PythonErrors<Context: RequestContext>: RouterMiddleware {
+    func handle(
+        _ request: Request, context: Context, next: (Request, Context) async throws -> Response
+    ) async throws -> Response {
+        do { return try await next(request, context) } catch let error as any IsthmusFailure {
+            context.logger.error("\(error)")
+            throw HTTPError(.init(code: error.httpStatus))
         }
     }
 }
