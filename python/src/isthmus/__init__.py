@@ -74,7 +74,7 @@ if TYPE_CHECKING:
     from ._actors.handle import Actor, ActorMethod
     from ._actors.listing import ActorStatus
     from ._actors.pool import ActorPool
-    from ._actors.serving import UNORDERED, PoolStatus, Serving
+    from ._actors.serving import UNORDERED, PoolStatus, Serving, batched
     from ._services.cache.cache import Cache
     from ._services.confirmation import Confirmation
     from ._services.consumer import Consumer
@@ -191,6 +191,7 @@ __all__ = [
     "WorkerLost",
     "as_completed",
     "as_completed_async",
+    "batched",
     "choose_client",
     "command",
     "current",
@@ -262,6 +263,7 @@ _OF_PARTS = {
     "StaleCodeWarning": "_tasks.shipping.stale",
     "Stream": "_services.streams.stream",
     "as_completed_async": "_tasks.completion_async",
+    "batched": "_actors.serving",
     "command": "_values.command",
     "fetch_files": "_tasks.shipping.written",
     "fetch_files_async": "_tasks.shipping.written",

@@ -7,9 +7,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from isthmus_bridge.values.hints.batching import batched
+
 from .._base.durations import Duration, checked_seconds
 from .._services.handle import check_integer
 from . import limits
+
+__all__ = ["UNORDERED", "PoolStatus", "Serving", "batched"]
 
 
 @dataclass(frozen=True)

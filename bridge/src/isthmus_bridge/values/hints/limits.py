@@ -14,3 +14,6 @@ NESTING_MAX: Final = 32
 
 CHOICES_SHOWN_MAX: Final = 20
 """Fields or members in an error message."""
+
+BATCH_SIZE_MAX: Final = 65_536
+"""The calls of one batch, as the pools of both clients allow."""

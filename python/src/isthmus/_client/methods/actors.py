@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from ..._base.threaded import request
@@ -102,8 +101,11 @@ def actor_pool(
 
     `serving=isthmus.Serving(...)` batches the calls and bounds their queue. Any other value of this keyword
     is for the constructor. With it, the default `concurrency` is 1 for `async` methods too. The pool keeps
-    the constructor's arguments, for `ActorPool.resize`.
+    the constructor's arguments, for `ActorPool.resize`. Methods with `@isthmus.batched` are always batched.
     """
+    from isthmus_bridge.tasks.actors import class_of
+    from isthmus_bridge.values.hints.batching import marked_methods
+
     from ..._actors.changes import Plan
     from ..._actors.creation import Settings
     from ..._actors.limits import POOL_SIZE_MAX
@@ -115,14 +117,23 @@ def actor_pool(
     settings = Settings(restarts=restarts, concurrency=concurrency, repeat_calls=repeat_calls)
     recipe = recipe_of(self, cls, settings)
     recipe.check_keywords(["size", *settings.given()], args)
-    if isinstance(serving, Serving) and concurrency is None and recipe.concurrency > 1:
+    own = serving if isinstance(serving, Serving) else None
+    given = own.batching if own else {}
+    if marked := marked_methods(class_of(cls), given):
+        own = replace(own or Serving(), batching={**marked, **given})
+    if own is not None and concurrency is None and recipe.concurrency > 1:
         # An actor with room for a thousand calls would leave none waiting, to be batched or refused.
         settings = Settings(restarts=restarts, concurrency=1, repeat_calls=repeat_calls)
         recipe = recipe_of(self, cls, settings)
     if serving is not _NOT_GIVEN and not isinstance(serving, Serving):
         kwargs["serving"] = serving
-    plan = Plan(partial(recipe_of, self, settings=settings), recipe, args, kwargs)
-    own = serving if isinstance(serving, Serving) else None
+
+    def recipe_for(other: Callable[..., Any]) -> Recipe:
+        if changed := marked.keys() ^ marked_methods(class_of(other), given).keys():
+            raise TypeError(f"{min(changed)} is batched in only one of the two versions: make another pool")
+        return recipe_of(self, other, settings)
+
+    plan = Plan(recipe_for, recipe, args, kwargs)
     plan.check(own)
     return ActorPool([recipe.make(args, kwargs) for _ in range(size)], recipe.concurrency, plan, own)
 
