@@ -1,17 +1,18 @@
 // swift-tools-version:6.2
 import PackageDescription
 
-/// One set of compiler rules for every target of ours: Swift 6 with strict concurrency, strict memory
-/// safety, and no warning left standing.
-let settings: [SwiftSetting] = [
+/// One set of compiler rules for every target of ours: Swift 6 with strict concurrency and memory safety.
+var rules: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableExperimentalFeature("Lifetimes"),
     .strictMemorySafety(),
-    .treatAllWarnings(as: .error),
 ]
+// Only dev/build-products.sh sets this. The warning of a newer compiler must not break a user's build.
+if Context.environment["ISTHMUS_BUILD_TARGETS"] != nil { rules.append(.treatAllWarnings(as: .error)) }
+let settings = rules
 
 /// The generated gRPC code is not ours to edit, so it gets the language mode and nothing else.
 let generatedSettings: [SwiftSetting] = [.swiftLanguageMode(.v6)]
@@ -56,11 +57,12 @@ func inlined(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target
 /// Tests read their scenarios and vectors from the source tree; `exclude` names what is not Swift there.
 /// Optimising the tests' own code takes longer than it saves, unless that code `computes` much.
 func tests(
-    _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = [], computes: Bool = false
+    _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = [], computes: Bool = false,
+    plugins: [Target.PluginUsage]? = nil
 ) -> Target {
     .testTarget(
         name: name, dependencies: dependencies + ["TestTraits"], exclude: exclude,
-        swiftSettings: settings + (computes ? [] : [.unsafeFlags(["-Onone"])]))
+        swiftSettings: settings + (computes ? [] : [.unsafeFlags(["-Onone"])]), plugins: plugins)
 }
 
 /// Adds targets, each of which has a folder of its name in `path`.
@@ -78,6 +80,7 @@ let package = Package(
         .library(name: "IsthmusRedis", targets: ["IsthmusRedis"]),
         .library(name: "IsthmusTracing", targets: ["IsthmusTracing"]),
         .library(name: "IsthmusGraph", targets: ["IsthmusGraph"]),
+        .plugin(name: "IsthmusBindings", targets: ["IsthmusBindings"]),
         .library(name: "isthmus-kernels", type: .dynamic, targets: ["KernelLibrary"]),
         .executable(name: "isthmus", targets: ["IsthmusCommand"]),
         .executable(name: "isthmus-local", targets: ["LocalCommand"]),
@@ -366,6 +369,8 @@ folder(
         .executableTarget(name: "DemoFunctions", dependencies: ["Isthmus"], swiftSettings: settings),
     ])
 
+folder("Sources/Plugins", [.plugin(name: "IsthmusBindings", capability: .buildTool())])
+
 // MARK: Tests, in the same order
 
 folder(
@@ -506,8 +511,8 @@ folder(
             "IsthmusTests",
             [
                 "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", "MetricStore", argumentParser,
-                logging, coreMetrics,
-            ])
+                "IsthmusLifecycle", logging, coreMetrics,
+            ], plugins: ["IsthmusBindings"])
     ])
 
 folder(
@@ -531,7 +536,8 @@ folder(
             name: "ScalingBenchmark", dependencies: ["ScalingCore", "VirtualCloud"], swiftSettings: settings),
         .executableTarget(
             name: "GossipBenchmark", dependencies: ["GossipCore", "VirtualGossip"], swiftSettings: settings),
-        .executableTarget(name: "SwiftCallsBenchmark", dependencies: ["Isthmus"], swiftSettings: settings),
+        .executableTarget(
+            name: "SwiftCallsBenchmark", dependencies: ["IsthmusLifecycle"], swiftSettings: settings),
         .executableTarget(
             name: "ServingBenchmark",
             dependencies: [
@@ -575,3 +581,15 @@ if let names = Context.environment["ISTHMUS_BUILD_TARGETS"]?.split(separator: " 
     }
     folder("dev", [.target(name: "Requested", dependencies: targets.map { .byName(name: $0) })])
 }
+
+// MARK: Other systems
+
+// The manifest still has to load there, for a package that depends on Isthmus only on Linux.
+#if !os(Linux)
+    package.dependencies = []
+    package.targets.removeAll { $0.type != .plugin }
+    folder("dev", [.target(name: "UnsupportedPlatform")])
+    package.products = package.products.filter { !($0 is Product.Executable) }.map {
+        $0 is Product.Plugin ? $0 : .library(name: $0.name, targets: ["UnsupportedPlatform"])
+    }
+#endif

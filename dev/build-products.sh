@@ -44,6 +44,8 @@ listing() { find "$@" -type f -printf '%p %s %T@\n' 2>/dev/null | LC_ALL=C sort 
 inputs="$* ${DEBUG_INFO:-} ${flags[*]} $(swift --version 2>&1)
 $(listing Package.swift dev/build-products.sh dev/*.swift)
 $(listing Sources Tests/Support Tests/Swift examples/three-engines/Sources benchmarks/[[:upper:]]*)"
+# The plugin runs the generator for IsthmusTests.
+inputs+=$(listing bridge/src/isthmus_bridge/{bindings,values/hints} -name '*.py')
 # IsthmusEmbedded has the Python packages as its resources.
 [ -v package ] || inputs+=$(listing python/src/isthmus bridge/src/isthmus_bridge ! -name '*.pyc')
 state() { { echo "$inputs" && listing "${package:-.}/Package.resolved" $results/ -maxdepth 1; } | sha256sum; }

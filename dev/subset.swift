@@ -7,6 +7,7 @@
     for _ in package.targets {
         for target in package.targets where needed.contains(target.name) {
             for case .byNameItem(let name, _) in target.dependencies { needed.insert(name) }
+            for case .plugin(let name, _) in target.plugins ?? [] { needed.insert(name) }
             for case .productItem(_, let name?, _, _) in target.dependencies { packages.insert(name) }
         }
     }

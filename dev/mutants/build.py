@@ -66,7 +66,7 @@ def write_package(patches: list[Path], targets: list[str]) -> None:
             (PACKAGE / name).symlink_to(ROOT / name)
     if (ROOT / "Package.resolved").exists():
         shutil.copy(ROOT / "Package.resolved", PACKAGE)
-    manifest = (ROOT / "Package.swift").read_text().replace(".treatAllWarnings(as: .error),", "")
+    manifest = (ROOT / "Package.swift").read_text()
     manifest += (ROOT / "dev/subset.swift").read_text()
     names = [", ".join(f'"{name}"' for name in sorted(some)) for some in (mutated, targets)]
     write(PACKAGE / "Package.swift", manifest + MANIFEST.format(mutated=names[0], targets=names[1]))

@@ -16,6 +16,8 @@ import pytest
 from kit.cluster import RELEASE, ROOT, descendants_of, eventually, is_alive
 from kit.servers import Server, add_resources, machine, runtime_folder
 
+from isthmus_bridge.bindings.building import command as plugin
+
 # The tests share the compiler's cache of modules.
 pytestmark = pytest.mark.xdist_group("swift-quickstart")
 
@@ -36,6 +38,18 @@ SHOP = blocks("README.md", "python")[0]
 DONORS = ("EmbeddedService", "ServingBenchmark")
 
 
+def generated(folder):
+    """What the plugin and SwiftPM would add. The server's resources are in its working directory."""
+    (folder / "python").mkdir()
+    (folder / "python/shop.py").write_text(SHOP)
+    subprocess.run([sys.executable, plugin.__file__, "python", "Shop.swift"], cwd=folder, check=True)
+    (folder / "Bundle.swift").write_text(
+        "import Foundation\n"
+        "extension Bundle { static let module = Bundle(path: FileManager.default.currentDirectoryPath)! }\n"
+    )
+    return ["Shop.swift", "Bundle.swift"]
+
+
 @pytest.fixture(scope="module")
 def build(tmp_path_factory):
     folder = tmp_path_factory.mktemp("swift-quickstart")
@@ -54,8 +68,9 @@ def build(tmp_path_factory):
             if f"/{donor}." not in path
         }
         (folder / "main.swift").write_text(code)
+        sources = ["main.swift", *(generated(folder) if "Shop.self" in code else ())]
         command = [
-            *("swiftc", "-swift-version", "6", "-module-name", "Shop", "-o", name, "main.swift"),
+            *("swiftc", "-swift-version", "6", "-module-name", "Shop", "-o", name, *sources),
             *("-I", RELEASE / "Modules", "-module-cache-path", "cache", *sorted(objects)),
             *(word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
         ]
@@ -95,7 +110,8 @@ def start(server_program, tmp_path):
     with runtime_folder() as own:
 
         def start(module):
-            (tmp_path / "shop.py").write_text(module)
+            (tmp_path / "python").mkdir()
+            (tmp_path / "python/shop.py").write_text(module)
             variables = machine(tmp_path, sys.executable) | own | {"TMPDIR": str(tmp_path)}
             script = 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up && exec "$1"'
             return Server(
@@ -131,7 +147,7 @@ def test_the_server_answers_and_ends_without_leaving_a_process(start):
 
 
 @pytest.mark.needs("namespaces")
-def test_the_server_logs_that_it_lacks_a_library(start):
+def test_the_server_exits_if_it_lacks_a_library(start):
     with start("import a_missing_library\n" + SHOP) as server:
-        assert get(server, "/label/tea").startswith("500")
-        eventually(lambda: "No module named 'a_missing_library'" in server.log, "the cause is logged")
+        assert server.status() != 0
+        assert "No module named 'a_missing_library'" in server.log

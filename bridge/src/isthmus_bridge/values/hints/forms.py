@@ -9,7 +9,7 @@ import typing
 from typing import Any, Final, NamedTuple
 
 from isthmus_bridge.values.hints.limits import NESTING_MAX
-from isthmus_bridge.values.hints.scopes import Scope, Unresolved, scope_of
+from isthmus_bridge.values.hints.scopes import Absent, Scope, Unresolved, scope_of
 
 UNION: Final = "union"
 LITERAL: Final = "literal"
@@ -117,7 +117,7 @@ def _expanded(key: tuple[Any, ...], value: Any, scope: Scope, around: dict[Any, 
 def _evaluated(form: Any, scope: Scope, around: dict[Any, Recursion]) -> Hint:
     if form is None:
         return NONE
-    if isinstance(form, Unresolved):
+    if isinstance(form, (Unresolved, Absent)):
         return Hint(UNKNOWN, (form.__name__,))
     if isinstance(form, typing.TypeVar):
         return scope.variables.get(form, ANY)  # type: ignore[no-any-return]

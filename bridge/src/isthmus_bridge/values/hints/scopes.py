@@ -24,6 +24,13 @@ class Unresolved(type):
         return Unresolved(f"{cls.__name__}.{name}", (), {})
 
 
+class Absent:
+    """Stands for a value that the process which reads the hints does not have."""
+
+    def __init__(self, name: str) -> None:
+        self.__name__ = name
+
+
 class Scope(NamedTuple):
     """Where an annotation was written."""
 

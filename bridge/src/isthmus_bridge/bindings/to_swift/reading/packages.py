@@ -24,6 +24,11 @@ _NOT_IMPORTED: Final = spelling.words(
 )
 
 
+def is_program(name: str) -> bool:
+    """Whether a module of this name is left out unless it is asked for."""
+    return name in _NOT_IMPORTED or name.startswith("test_")
+
+
 class Namespace:
     """What one module offers. Hints are read on request, when all classes have been matched with stubs."""
 
@@ -100,7 +105,7 @@ class Namespace:
             path = f"{self.path}.{name}"
             if name[0] == "_" or not name.isidentifier():
                 continue
-            if name not in loaded and (name in _NOT_IMPORTED or name.startswith("test_")):
+            if name not in loaded and is_program(name):
                 left_out.append(f"{path}: it is imported only if the command names it")
                 continue
             try:

@@ -89,20 +89,24 @@ class Call:
     def _used(self, text: str) -> list[str]:
         return [one for one in dict.fromkeys(re.findall(r"\w+", text)) if one in self._variables]
 
-    def head(self, before: str, parameters: list[str], result: str = "") -> list[str]:
+    def head(
+        self, before: str, parameters: list[str], result: str = "", effects: str = " async throws"
+    ) -> list[str]:
         """The declaration without its body."""
         used = self._used(" ".join([*parameters, result]))
         keys = ", ".join(
             f"{one}: Hashable" for one in self._keys if one in used or one not in self._variables
         )
-        after = f") async throws{result and f' -> {result}'}{keys and f' where {keys}'}"
+        after = f"){effects}{result and f' -> {result}'}{keys and f' where {keys}'}"
         generics = [*(f"{one}: Sendable" for one in used), *self._generics]
         return listed(f"{before}{crossing.angled(generics)}(", parameters, after)
 
-    def expression(self, name: str, before: str, after: str, label: str = "") -> list[str]:
+    def expression(
+        self, name: str, before: str, after: str, label: str = "", effects: str = "try await "
+    ) -> list[str]:
         """The call of the runtime. The label is that of an initialiser of `PythonBinding`."""
         label = label or "withoutGaps: " * self.may_have_gaps
-        start = f"{before}try await PythonBinding({label}{quoted(name)}"
+        start = f"{before}{effects}PythonBinding({label}{quoted(name)}"
         return (
             [f"{start}).{after}"]
             if label == "get: "

@@ -15,6 +15,7 @@ from isthmus_bridge.bindings.to_swift.spelling import block, comment, listed, qu
 from isthmus_bridge.bindings.to_swift.writing import composites, crossing, instances
 from isthmus_bridge.bindings.to_swift.writing.methods import Holder
 from isthmus_bridge.bindings.to_swift.writing.registry import Registry, is_value
+from isthmus_bridge.bindings.to_swift.writing.work import Work
 from isthmus_bridge.values.hints import records
 from isthmus_bridge.values.hints.forms import Hint
 
@@ -31,8 +32,13 @@ _CONTAINERS: Final = {
 }
 
 
-def generate(path: str, module: ModuleType, name: str | None = None) -> tuple[str, list[str]]:
-    """The Swift file, and the lines that say what is typed. `path` is the name that workers import."""
+def generate(
+    path: str, module: ModuleType, name: str | None = None, work: Work | None = None
+) -> tuple[str, list[str]]:
+    """The Swift file, and the lines that say what is typed. `path` is the name that workers import.
+
+    Only the plugin gives `work`. In a committed file, its declarations could collide with the user's own.
+    """
     name = name or modules.type_name(path)
     left_out: list[str] = []
     root = Namespace(path, module, left_out)
@@ -50,11 +56,14 @@ def generate(path: str, module: ModuleType, name: str | None = None) -> tuple[st
     for space, title in titles.items():
         about = comment(spelling.docstring(space.module))
         parts.append(about + block(f"struct {title}: Sendable", *_module(registry, space, path, titles)))
+    spaces = {root: "", **titles}
+    added = work.declare(registry, name, spaces) if work else []
     parts += _types(registry)
+    added += work.finish(registry, name, spaces) if work else []
     left_out += sorted(one.problem for one in sources.sources.values() if one.problem)
     notes = _summary(registry) + modules.section("Handles:", list(dict.fromkeys(registry.handles)))
     notes += modules.section("Left out:", left_out)
-    extensions = [*composites.literals_of_values(registry, name), _conformances(registry, name)]
+    extensions = [*composites.literals_of_values(registry, name), _conformances(registry, name), *added]
     lines = [
         *modules.header(path, notes, MARK),
         *comment(spelling.docstring(module)),

@@ -1,0 +1,57 @@
+import Isthmus
+import TestSupport
+import TestTraits
+import Testing
+
+/// Calls what the plugin has generated from python/pharmacy.py during this build.
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PluginTests {
+    private let aspirin = Pharmacy.Dose(drug: "aspirin", milligrams: 100)
+
+    @Test func `Described calls take values and the handles of tasks`() async throws {
+        try await withClient(.embedded(Pharmacy.self, slots: 1)) { client in
+            let first = try await client.submit(Pharmacy.prescribe(drug: "a", kilograms: 7, form: .syrup))
+            let second = try await client.submit(Pharmacy.prescribe(drug: "b", kilograms: 3))
+            let total = try await client.submit(Pharmacy.total(doses: [first, second]))
+            let third = try await client.submit(Pharmacy.prescribe(drug: "c", kilograms: total))
+            let halves = try await client.submit(Pharmacy.halves(dose: first)).value.values
+            #expect(try await third.value == Pharmacy.Dose(drug: "c", milligrams: 1000))
+            #expect(halves.1 == Pharmacy.Dose(drug: "a", milligrams: 35, form: .syrup))
+            #expect(try await client.submit(Pharmacy.total(doses: [])).value == 0)
+            #expect(try await client.submit(Pharmacy.order(amounts: ["b": 1, "a": 2])).value == ["b", "a"])
+            let amounts = ["b": 1, "a": 2]
+            #expect(try await client.submit(Pharmacy.order(amounts: amounts)).value == ["a", "b"])
+            _ = try await client.submit(Pharmacy.discard(dose: second)).value
+            var days: [Int] = []
+            for try await day in try await client.stream(Pharmacy.days(count: 3)) { days.append(day) }
+            #expect(days == [0, 1, 2])
+            #expect(try await Pharmacy(client).total(doses: [aspirin]) == 100)
+        }
+    }
+
+    @Test func `Each caller of a batched method gets the result of its own arguments`() async throws {
+        try await withClient(.embedded(Pharmacy.self, slots: 1)) { client in
+            let pool = try await client.pool(Pharmacy.Labeller.make(shop: "a", size: 2), size: 1)
+            try await withThrowingDiscardingTaskGroup { group in
+                for number in 0..<24 {
+                    let dose = Pharmacy.Dose(drug: "d\(number)", milligrams: Double(number))
+                    let factor = Double(number % 2)
+                    group.addTask {
+                        #expect(try await pool.label(dose: dose) == "aa: d\(number) PILL")
+                        let scaled = try await pool.scale(dose: dose, factor: factor)
+                        #expect(
+                            scaled
+                                == .init(drug: dose.drug, milligrams: dose.milligrams * factor, form: .syrup))
+                        let words = Array(repeating: "tea", count: number)
+                        let counted = try await pool.count(words, letter: "t")
+                        #expect(counted.0 == number && counted.1 == "t")
+                    }
+                }
+            }
+            var doses: [Double] = []
+            for try await dose in try await pool.leaflet(drug: "a") { doses.append(dose.milligrams) }
+            #expect(doses == [1, 2])
+            try await pool.replace(with: Pharmacy.Labeller.make(shop: "b"))
+            #expect(try await pool.ready_() == "b")
+        }
+    }
+}
