@@ -371,7 +371,7 @@ folder(
 folder(
     "Tests/Support",
     [
-        .target(name: "TestSupport", swiftSettings: settings),
+        .target(name: "TestSupport", dependencies: [logging], swiftSettings: settings),
         // Programs link TestSupport, and should not need the library of Swift Testing.
         .target(name: "TestTraits", exclude: ["usable_packages.py"], swiftSettings: settings),
         .target(

@@ -1,34 +1,13 @@
 import Isthmus
 import Logging
-import Synchronization
 import TestSupport
 import TestTraits
 import Testing
 
 /// What the log of a server says about mistakes that its handlers would not show.
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct FailureLogTests {
-    private final class Messages: Sendable {
-        let list = Mutex<[String]>([])
-
-        var all: [String] { list.withLock { $0 } }
-        var logger: Logger { Logger(label: "test") { _ in Recorder(messages: self) } }
-    }
-
-    private struct Recorder: LogHandler {
-        let messages: Messages
-        var metadata: Logger.Metadata = [:]
-        var logLevel = Logger.Level.warning
-
-        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-            get { metadata[key] }
-            set { metadata[key] = newValue }
-        }
-
-        func log(event: LogEvent) { messages.list.withLock { $0.append("\(event.message)") } }
-    }
-
     @Test func `Each cause of a failure is logged once`() async throws {
-        let messages = Messages()
+        let messages = LogRecorder()
         let client = try await Client(connecting: SharedCluster.client.address)
         _ = try await client.submit(.python("builtins:float"), "unlogged", as: Double.self).outcome
         client.logFailures(in: messages.logger)
@@ -62,7 +41,7 @@ import Testing
     }
 
     @Test func `The caller of an actor whose checkpoints fail is warned once`() async throws {
-        let messages = Messages()
+        let messages = LogRecorder()
         let client = try await Client(
             connecting: SharedCluster.client.address, forwardOutput: false, logger: messages.logger)
         let source = """
@@ -84,7 +63,7 @@ import Testing
     }
 
     @Test func `A call during the block of another task is logged, unless both take a lock`() async throws {
-        let messages = Messages()
+        let messages = LogRecorder()
         let client = try await Client(
             connecting: SharedCluster.client.address, forwardOutput: false, logger: messages.logger)
         let module = try await client.python.makeModule(

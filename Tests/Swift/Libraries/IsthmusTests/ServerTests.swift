@@ -1,30 +1,12 @@
 import Foundation
 import Isthmus
 import Logging
-import Synchronization
 import TestSupport
 import TestTraits
 import Testing
 
 /// What a server needs of a client: one log, and requests that take their work with them.
 @Suite(.exclusive, .needs(.cluster)) struct ServerTests {
-    private final class Events: Sendable {
-        let all = Mutex<[LogEvent]>([])
-    }
-
-    private struct Recorder: LogHandler {
-        let events: Events
-        var metadata: Logger.Metadata = [:]
-        var logLevel = Logger.Level.info
-
-        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-            get { metadata[key] }
-            set { metadata[key] = newValue }
-        }
-
-        func log(event: LogEvent) { events.all.withLock { $0.append(event) } }
-    }
-
     /// Hooks belong to the whole process, so this one adds nothing to the tasks of other tests.
     private struct Tenants: TaskHook {
         @TaskLocal static var name: String?
@@ -62,10 +44,10 @@ import Testing
     private static let abs = TaskFunction.python("builtins:abs")
 
     @Test func `Records of Python arrive once, with level and task`() async throws {
-        let events = Events()
+        let log = LogRecorder(from: .info)
         let client = try await Client.makeEmbedded(
             slots: 1, python: Build.python, binary: Build.binary,
-            logger: Logger(label: "test") { _ in Recorder(events: events) })
+            logger: log.logger)
         let task = try await client.submit(Self.python("levels"), as: NoValue.self)
         _ = try await task.value
         let say = Self.python("say")
@@ -82,7 +64,7 @@ import Testing
         let actor = try await client.actor(Self.python("Speaker"))
         _ = try await actor.call("say", "actor", as: String.self).value
         await client.close()
-        let records = events.all.withLock { $0 }.filter { $0.source == "python" }
+        let records = log.events.filter { $0.source == "python" }
         #expect(
             records.map { "\($0.level) \($0.message)" } == [
                 "info at: 20", "notice at: 25", "warning at: 30", "error at: 40", "critical at: 50",
@@ -94,13 +76,13 @@ import Testing
     }
 
     @Test func `A client warns once that its jobs run without its initializer`() async throws {
-        let events = Events()
+        let log = LogRecorder(from: .info)
         let client = try await Client.makeEmbedded(
             slots: 1, python: Build.python, binary: Build.binary,
             initializer: TaskInitializer(.python("builtins:dict")),
-            logger: Logger(label: "test") { _ in Recorder(events: events) })
+            logger: log.logger)
         for _ in 0..<2 { try await client.enqueue(.python("builtins:abs"), -1, delay: .seconds(3_600)) }
-        let messages = events.all.withLock { $0.map(\.message.description) }
+        let messages = log.all
         #expect(messages.count { $0.contains("without this client's initializer") } == 1)
         await client.close()
     }
@@ -149,17 +131,17 @@ import Testing
     }
 
     @Test func `A cached call with the context of a request warns once`() async throws {
-        let events = Events()
+        let log = LogRecorder(from: .info)
         let client = try await Client.makeEmbedded(
             slots: 1, python: Build.python, binary: Build.binary,
-            logger: Logger(label: "test") { _ in Recorder(events: events) })
+            logger: log.logger)
         TaskHooks.add(Tenants())
         defer { TaskHooks.remove(Tenants.self) }
         let cached = TaskFunction.swift("add1").cached()
         for name in ["north", "south"] {
             try await Tenants.$name.withValue(name) { _ = try await client.submit(cached, 1, as: Int.self) }
         }
-        let messages = events.all.withLock { $0.map(\.message.description) }
+        let messages = log.all
         #expect(messages.count { $0.contains("cached call (tenant)") } == 1)
         await client.close()
     }

@@ -167,11 +167,9 @@ import Testing
         var standby: Follower? = try Follower(redis)
         try standby?.wait("the commit") { $0.state.count == 1 }
         let (held, goesOn) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
-        redis.warnings.onNext.withLock {
-            $0 = {
-                held.signal()
-                _ = goesOn.wait(timeout: .now() + 30)
-            }
+        redis.warnings.onNext {
+            held.signal()
+            _ = goesOn.wait(timeout: .now() + 30)
         }
         // Each new store warns that this Redis has no persistence.
         let holder = try Follower(redis)

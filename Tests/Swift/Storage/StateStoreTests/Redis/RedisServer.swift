@@ -3,7 +3,6 @@ import Logging
 import Posix
 import RedisStore
 import StateStore
-import Synchronization
 import TaskModel
 import TestSupport
 import TestTraits
@@ -18,7 +17,7 @@ final class RedisServer: StoreFixture {
     var password: String?
     var lease = Interval.seconds(20)
     var stallMax: Interval?
-    let warnings = Warnings()
+    let warnings = LogRecorder()
 
     private let folder = NSTemporaryDirectory() + "isthmus-redis-\(String(randomUInt64(), radix: 36))"
     private let options: [String]
@@ -47,7 +46,7 @@ final class RedisServer: StoreFixture {
         )
         settings.snapshotAfterBytes = 4 << 10
         if let stallMax { settings.stallMax = stallMax }
-        return RedisStateStore(settings, logger: Logger(label: "test") { [warnings] _ in warnings.handler })
+        return RedisStateStore(settings, logger: warnings.logger)
     }
 
     /// False if the server has ended before it answered.
@@ -123,31 +122,5 @@ final class RedisServer: StoreFixture {
             try replica.ask("CONFIG", "SET", "port", "\(port)") == .status("OK")
         }
         replica.port = port
-    }
-}
-
-/// Collects what stores log.
-final class Warnings: Sendable {
-    private let lines = Mutex<[String]>([])
-    /// Runs at the next warning, on the thread that all stores share.
-    let onNext = Mutex<(@Sendable () -> Void)?>(nil)
-
-    var all: [String] { lines.withLock { $0 } }
-    var handler: some LogHandler { Handler(warnings: self) }
-
-    private struct Handler: LogHandler {
-        let warnings: Warnings
-        var metadata: Logger.Metadata = [:]
-        var logLevel = Logger.Level.warning
-
-        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-            get { metadata[key] }
-            set { metadata[key] = newValue }
-        }
-
-        func log(event: LogEvent) {
-            warnings.lines.withLock { $0.append("\(event.message)") }
-            warnings.onNext.withLock { $0.take() }?()
-        }
     }
 }
