@@ -57,21 +57,31 @@ def test_a_rank_of_a_gang_finishes_and_nothing_of_ours_is_waited_for(tmp_path, m
     assert not caplog.messages
 
 
-def test_an_executor_that_asks_to_be_replaced_while_its_worker_ends_is_not_waited_for(caplog) -> None:
+def test_an_executor_that_asks_to_be_replaced_while_its_worker_ends_is_not_waited_for(
+    caplog, tmp_path
+) -> None:
+    def report_the_end():
+        atexit.register(Path.touch, tmp_path / "ending")
+        (tmp_path / "began").touch()
+        tasks.wait_for_file(str(tmp_path / "spoiled"))
+
     def spoil_the_executor():
         from isthmus_bridge import cancellation
 
         class Slow(list):
             def __getitem__(self, place):
-                # The outcome is sent by now, and the client closes meanwhile.
-                time.sleep(1)
+                # The outcome is sent by now, and the worker asks both executors to end at once.
+                tasks.wait_for_file(str(tmp_path / "ending"))
                 return "a_module"
 
         cancellation.broken_imports = Slow([None])
         raise ValueError
 
-    with Client(slots=1) as client:
+    with Client(slots=2) as client:
+        client.submit(report_the_end)
+        eventually((tmp_path / "began").exists, "the other executor is busy")
         assert isinstance(client.submit(spoil_the_executor).exception(WAIT), ValueError)
+        (tmp_path / "spoiled").touch()
     assert not caplog.messages
 
 
