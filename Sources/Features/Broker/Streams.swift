@@ -23,6 +23,8 @@ final class Streams: HostedService {
     private struct Write {
         let call: Call
         let first: UInt64
+        /// The producer's digest of all items up to the last of this write, if the stream may resume.
+        let digest: Int64?
 
         var end: UInt64 { first + UInt64(call.values.count) }
     }
@@ -34,8 +36,8 @@ final class Streams: HostedService {
         var unsent: Deque<Write> = []
         var untaken: Deque<Write> = []
         var syncs: [Call] = []
-        /// The item that was sent last, which a later attempt compares with its own. `count` includes it.
-        var last: (item: EncodedValue, count: UInt64, attempt: UInt32)?
+        /// The write that was sent last. A later attempt compares its digest with its own.
+        var last: (digest: Int64?, end: UInt64, attempt: UInt32)?
 
         var calls: [Call] { (untaken + unsent).map(\.call) + syncs }
     }
@@ -63,12 +65,14 @@ final class Streams: HostedService {
             detached[call.owner]?.remove(call.name)
             if host.now < patienceEnd { returned.insert(call.id.session) }
         case "write":
-            guard let first = try call.arguments("first").number("first", in: 0...(1 << 62)),
+            let arguments = try call.arguments("first", "digest")
+            guard let first = try arguments.number("first", in: 0...(1 << 62)),
                 (1...Limits.streamItemsAhead).contains(call.values.count)
             else {
                 throw ServiceFailure(.invalid, "write needs first, and 1 to \(Limits.streamItemsAhead) items")
             }
-            try stream(ofProducer: call, host).unsent.append(Write(call: call, first: UInt64(first)))
+            let write = Write(call: call, first: UInt64(first), digest: try arguments.number("digest"))
+            try stream(ofProducer: call, host).unsent.append(write)
         case "sync":
             _ = try call.arguments()
             try stream(ofProducer: call, host).syncs.append(call)
@@ -152,7 +156,7 @@ final class Streams: HostedService {
             let values = write.call.values.dropFirst(Int(clamping: reader.sent - write.first))
             guard values.count <= reader.credit else { break }
             if !values.isEmpty { host.send(values.count, .null, values: Array(values), to: reader) }
-            if let item = values.last { stream.last = (item, write.end, stream.attempt) }
+            stream.last = (write.digest, write.end, stream.attempt)
             stream.untaken.append(stream.unsent.removeFirst())
         }
         let limit = reader.sent + UInt64(reader.credit)
@@ -163,8 +167,10 @@ final class Streams: HostedService {
         guard stream.unsent.isEmpty, reader.received == reader.sent else { return }
         for sync in stream.syncs where sync.isOpen {
             var earlier: [EncodedValue] = []
-            if let last = stream.last, last.count == reader.sent, last.attempt < stream.attempt {
-                earlier = [last.item]
+            if let last = stream.last, last.end == reader.sent, last.attempt < stream.attempt,
+                let digest = last.digest
+            {
+                earlier = [EncodedValue(.raw, Array(String(digest).utf8))]
             }
             host.answer(sync, .int(Int64(clamping: reader.sent)), values: earlier)
         }

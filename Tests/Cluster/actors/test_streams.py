@@ -15,6 +15,7 @@ from kit.cluster import DEADLINE_SECONDS, RELEASE, eventually
 import isthmus
 from isthmus import swift
 from isthmus._services.handle import Handle
+from isthmus_bridge.runtime import guests
 
 #: More than a producer may be ahead.
 MANY = 5_000
@@ -172,18 +173,23 @@ def test_a_retry_repeats_no_item(client):
 @pytest.mark.parametrize(
     ("function", "first", "second", "words"),
     [
-        (tasks.twice, [0, 1], [5, 6, 7], "after 2 items, but the last of them differs"),
-        (tasks.async_twice, [np.zeros(2)], [np.ones(2)], "after 1 items, but the last of them differs"),
+        (tasks.twice, [0, 1], [5, 1, 2], "after 2 items, but they differ"),
+        (tasks.twice, [0, 1], [1, 0], "they differ"),
+        (tasks.async_twice, [np.zeros(2)], [np.ones(2)], "after 1 items, but they differ"),
+        (tasks.twice, [np.zeros(1 << 18), 1], [np.ones(1 << 18), 1], "they differ"),
         (tasks.twice, [0, 1], [0], "it has ended after 1 items"),
         (tasks.async_twice, [0, 1], [], "it has ended after 0 items"),
-        (tasks.twice, [{"a": 1, "b": 2}], [{"b": 2, "a": 1}], None),
-        (tasks.twice, [{"a": np.nan, "b": 2}], [{"b": 2, "a": np.nan}], None),
-        (swift("numbersAgain"), 5, 3, "after 2 items, but the last of them differs"),
-        (swift("numbersAgain"), 0, 1, "it has ended after 1 items"),
-        (swift("numbersAgain"), 0, 3, None),
+        (tasks.twice, [*range(3000), np.ones(1 << 18), {"a": np.nan}], None, None),
+        (swift("twice"), [{"a": "0"}, {}], [{"a": "5"}, {}, {}], "after 2 items, but they differ"),
+        (swift("twice"), [{"a": "0"}, {}], [{}, {"a": "0"}], "they differ"),
+        (swift("twice"), [{"a": "0" * (2 << 20)}, {}], [{"a": "1" * (2 << 20)}, {}], "they differ"),
+        (swift("twice"), [{}, {}], [{}], "it has ended after 1 items"),
+        (swift("twice"), [*[dict.fromkeys("abcdefgh", "")] * 300, {"a": "0" * (2 << 20)}], None, None),
     ],
 )
 def test_a_resumed_stream_warns_if_it_does_not_repeat_itself(client, caplog, function, first, second, words):
+    guests.warn_once.cache_clear()
+    second = first if second is None else second
     list(client.options(retries=1, backoff=0, idempotent=True).stream(function, first, second))
     assert words in caplog.text if words else "was resumed" not in caplog.text
 

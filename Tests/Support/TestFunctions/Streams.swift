@@ -32,13 +32,13 @@ func registerStreams(_ registry: inout TaskRegistry) {
             return index
         }
     }
-    // The first attempt fails after two items. The second one yields `count` numbers from `start`.
-    registry.registerStream("numbersAgain") { (start: Int, count: Int) in
+    // The first attempt yields `first` and fails. The second one yields `second`.
+    registry.registerStream("twice") { (first: [[String: String]], second: [[String: String]]) in
         let isFirst = TaskContext.current?.attempt == 1
-        return Generated { index -> Int? in
-            guard isFirst else { return index < count ? start + index : nil }
-            guard index < 2 else { throw Oops(description: "once") }
-            return index
+        return Generated { index -> [String: String]? in
+            guard isFirst else { return index < second.count ? second[index] : nil }
+            guard index < first.count else { throw Oops(description: "once") }
+            return first[index]
         }
     }
     // The file says that it was stopped.

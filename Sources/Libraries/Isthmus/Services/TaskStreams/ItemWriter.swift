@@ -17,6 +17,8 @@ final class ItemWriter: Sendable {
         var first: Int
         var gathered: [EncodedValue] = []
         var gatheredBytes = 0
+        /// Of all items up to the last gathered one.
+        var digest: Int64?
         var writes: [Write] = []
         /// What the writes and the gathered items have together.
         var unread = (count: 0, bytes: 0)
@@ -29,24 +31,27 @@ final class ItemWriter: Sendable {
     private let state: ClientMutex<State>
     /// The number of items that the reader has from earlier attempts.
     let delivered: Int
-    /// The last of those items, if the scheduler still has it.
-    let lastDelivered: EncodedValue?
+    /// The digest of those items, unless the scheduler has restarted since.
+    let deliveredDigest: Int64?
 
     init(_ client: Client, _ name: String) async throws {
         endpoint = ServiceEndpoint(client, "streams", name).bound
         let reply = try await Self.sync(endpoint, within: nil)
         delivered = try reply.decoded()
-        lastDelivered = reply.values.first
+        deliveredDigest = reply.values.first.flatMap { Int64(String(decoding: $0.bytes, as: UTF8.self)) }
         state = ClientMutex(State(first: delivered))
     }
 
-    /// - Parameter bytes: what the item counts against `Limits.unreadBytesMax`.
+    /// - Parameters:
+    ///   - bytes: what the item counts against `Limits.unreadBytesMax`.
+    ///   - digest: of all items up to this one, if the stream may resume.
     /// - Returns: whether `makeRoom` has to follow.
-    func add(_ item: EncodedValue, bytes: Int) -> Bool {
+    func add(_ item: EncodedValue, bytes: Int, digest: Int64?) -> Bool {
         let (now, interval) = (MonotonicClock.now, Limits.gatherItemsInterval)
         return state.withLock { state in
             state.gathered.append(item)
             state.gatheredBytes += bytes
+            state.digest = digest
             state.unread = (state.unread.count + 1, state.unread.bytes + bytes)
             if now >= state.sendAt {
                 let earliest = now + Interval(nanoseconds: -Limits.promptItemsMax * interval.nanoseconds)
@@ -125,9 +130,12 @@ final class ItemWriter: Sendable {
     private func flush(_ state: inout State) {
         if state.gathered.isEmpty { return }
         let write = Write(count: state.gathered.count, bytes: state.gatheredBytes)
+        let arguments: ServiceArguments = [
+            "first": NeutralValue(state.first), "digest": state.digest.map { .int($0) },
+        ]
         do {
             _ = try endpoint.post(
-                "write", ["first": NeutralValue(state.first)], state.gathered, kind: .awaited, acquires: true
+                "write", arguments, state.gathered, kind: .awaited, acquires: true
             ) { write.taken.resolve($0.map { _ in }) }
         } catch {
             write.taken.resolve(.failure(error))

@@ -1,3 +1,4 @@
+import Posix
 import TaskModel
 import Wire
 
@@ -44,6 +45,8 @@ struct StreamProducer {
     private let name: String
     private let client: Client
     private let writer: ItemWriter
+    /// Of all items so far. Nil if the stream cannot resume, so that nothing will be compared.
+    private var digest: Int64?
     /// A batch, in which the reader finds the large items.
     private var shelf: Client?
     /// Done when the reader has taken the last large item.
@@ -74,6 +77,7 @@ struct StreamProducer {
             throw CallFailure.argumentsNotDecodable("\(name) yields a stream, which only a task can do")
         }
         self.name = name
+        digest = ticket.resumes ? 0 : nil
         client = try await context.client
         writer = try await ItemWriter(client, ticket.name)
         guard ticket.resumes || writer.delivered == 0 else {
@@ -92,8 +96,12 @@ struct StreamProducer {
             for try await item in items {
                 try Task.checkCancellation()
                 count += 1
-                if count == writer.delivered { try compareWithDelivered(item, writing) }
-                if count > writer.delivered { try await send(try encode(item, count, writing)) }
+                let encoding = try encode(item, count, writing)
+                digest = digest.map { Self.digest(of: encoding, after: $0) }
+                if count > writer.delivered { try await send(encoding) }
+                if count == writer.delivered, let earlier = writer.deliveredDigest, earlier != digest {
+                    warnOfSplice("they differ this time, at least in their encoding")
+                }
             }
             // Many sequences end without an error when their task is cancelled.
             try Task.checkCancellation()
@@ -111,11 +119,17 @@ struct StreamProducer {
         await shelf?.close()
     }
 
-    private func compareWithDelivered<Item>(_ item: Item, _ writing: NeutralWriting<Item>) throws {
-        guard let earlier = writer.lastDelivered, earlier.codec == .neutral else { return }
-        let bytes: [UInt8] = try encode(item, writer.delivered, writing).joined()
-        // The bytes are sorted, because each process has its own order of sets and dictionaries.
-        if bytes.sorted() != earlier.bytes.sorted() { warnOfSplice("the last of them differs this time") }
+    /// Each process has its own order of sets and dictionaries, so the order of a small item's bytes does not
+    /// count. For a large item, that kind of sum would take longer than sending it.
+    private static func digest(of encoding: NeutralEncoding, after earlier: Int64) -> Int64 {
+        var sum = UInt64(bitPattern: earlier)
+        if encoding.count > Limits.inlineItemBytesMax {
+            encoding.forEachPiece { sum = checksum($0, seed: sum) }
+        } else {
+            sum = mix(sum)
+            for byte in encoding.joined() { sum &+= mix(UInt64(byte) + 1) }
+        }
+        return Int64(bitPattern: sum)
     }
 
     private func warnOfSplice(_ evidence: String) {
@@ -139,7 +153,7 @@ struct StreamProducer {
 
     private mutating func send(_ encoding: NeutralEncoding) async throws {
         guard encoding.count > Limits.inlineItemBytesMax else {
-            if writer.add(EncodedValue(.neutral, encoding.joined()), bytes: encoding.count) {
+            if writer.add(EncodedValue(.neutral, encoding.joined()), bytes: encoding.count, digest: digest) {
                 try await writer.makeRoom()
                 kept.removeAll { $0.taken?.isDone == true }
             }
@@ -152,7 +166,7 @@ struct StreamProducer {
             lease: lease)
         if let error = try await RemoteTask<NoValue>(handle: handle).outcome.error { throw error }
         // So two large items can be on their way.
-        _ = writer.add(handle.entry.id.asItem, bytes: Limits.unreadBytesMax / 2)
+        _ = writer.add(handle.entry.id.asItem, bytes: Limits.unreadBytesMax / 2, digest: digest)
         lastLarge = writer.flush()
         kept.append((handle, lastLarge))
         try await writer.makeRoom()

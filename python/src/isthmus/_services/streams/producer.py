@@ -94,11 +94,12 @@ def _send(writer: Writer, items: Iterator[Any], delivered: Delivered, is_neutral
             delivered.compare_count(number)
             return stop.value
         number += 1
-        if number <= delivered.count:
-            if number == delivered.count:
-                delivered.compare_last(item)
-            continue
         payload = encode(item, is_neutral, number)
+        if number <= delivered.count:
+            writer.skip(payload)
+            if number == delivered.count:
+                delivered.compare_digest(writer.digest)
+            continue
         if not isinstance(payload, bytes):
             writer.add_large(payload)
         elif not writer.add(payload):
@@ -162,13 +163,14 @@ async def _send_in_loop(writer: Writer, items: Any, delivered: Delivered, is_neu
             delivered.compare_count(number)
             return getattr(stop, "value", None)
         number += 1
+        payload = encode(item, is_neutral, number)
         if number <= delivered.count:
+            writer.skip(payload)
             if number == delivered.count:
-                delivered.compare_last(item)
+                delivered.compare_digest(writer.digest)
             if not number % limits.ITEMS_PER_WRITE_MAX:
                 await asyncio.sleep(0)
             continue
-        payload = encode(item, is_neutral, number)
         if not isinstance(payload, bytes):
             await asyncio.to_thread(writer.add_large, payload)
         elif not writer.add(payload):
@@ -207,13 +209,14 @@ def _connect(ticket: Ticket) -> Writer:
 
 def _resume(writer: Writer, ticket: Ticket, sync: Call[Any], name: str) -> Delivered:
     """Go on after the items that earlier attempts have delivered, if that is allowed."""
-    delivered = Delivered(sync, name, ticket["neutral"])
+    delivered = Delivered(sync, name)
     if delivered.count and not ticket["resumes"]:
         raise TaskLost(
             f"an earlier attempt of {name} ended after it had delivered {delivered.count} items, so the "
             "stream cannot start again. If each attempt yields the same items, say idempotent=True"
         )
     writer.first = delivered.count
+    writer.digest = 0 if ticket["resumes"] else None
     return delivered
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+import zlib
 from typing import Any
 
 from isthmus_bridge.runtime import guests
@@ -10,55 +10,36 @@ from isthmus_bridge.runtime import guests
 from ..._protocol import service_records as records
 from ..._protocol import wire
 from ..call import Call
-from ..codec import decode
-from .items import encode
+
+
+def digest_after(earlier: int, encoded: bytes | wire.Payload) -> int:
+    """The digest of a stream once it has these small items, or this large one."""
+    for part in [encoded] if isinstance(encoded, bytes) else [encoded.data, *encoded.buffers]:
+        earlier = zlib.crc32(part, earlier)
+    return earlier
 
 
 class Delivered:
     """What the reader has from earlier attempts, according to the reply to the first `sync`."""
 
-    def __init__(self, sync: Call[Any], name: str, is_neutral: bool) -> None:
+    def __init__(self, sync: Call[Any], name: str) -> None:
         self.count: int = sync.result()
-        # The scheduler adds the last item, unless it has restarted since.
-        self._last = records.decode_payloads(sync.payloads)
+        # The scheduler adds their digest, unless it has restarted since.
+        self._digests = [int(text) for _, text in records.decode_payloads(sync.payloads)]
         self._name = name
-        self._is_neutral = is_neutral
 
-    def compare_last(self, item: Any) -> None:
-        """`item` is what the generator yields this time in the place of the last delivered item."""
-        differs = False
-        # An item that cannot be copied or compared is no evidence, and must not fail the stream.
-        with suppress(Exception):
-            differs = self._differs(item)
-        if differs:
-            self._warn("the last of them differs this time")
+    def compare_digest(self, digest: int | None) -> None:
+        """The generator has yielded as many items again, and these have this digest."""
+        if self._digests and digest not in self._digests:
+            self._warn("they differ this time, at least in their encoding")
 
     def compare_count(self, count: int) -> None:
         """The generator has ended after `count` items."""
         if count < self.count:
             self._warn(f"it has ended after {count} items this time")
 
-    def _differs(self, item: Any) -> bool:
-        if not self._last or self._last[0][0] == wire.RAW:
-            return False
-        payload = encode(item, self._is_neutral, self.count)
-        if not isinstance(payload, bytes):
-            return True
-        earlier, repeated = self._last[0], records.decode_payloads(payload)[0]
-        if earlier == repeated:
-            return False
-        # Equal values can have different pickles. But some, such as NaN, do not even equal their own copies.
-        copy = decode(*repeated)
-        return _equal(copy, decode(*repeated)) and not _equal(copy, decode(*earlier))
-
     def _warn(self, evidence: str) -> None:
         guests.warn_client(
             f"the stream of {self._name} was resumed after {self.count} items, but {evidence}, so its reader "
-            "gets parts of different runs. Say idempotent=True only if every run yields the same items"
+            "may get parts of different runs. Say idempotent=True only if every run yields the same items"
         )
-
-
-def _equal(one: Any, other: Any) -> bool:
-    result = one == other
-    # Arrays compare element by element.
-    return bool(result.all() if hasattr(result, "all") else result)

@@ -18,6 +18,7 @@ from ..handle import calls_of
 from . import limits
 from .items import Shelf, TaskClient
 from .protocol import SERVICE
+from .splices import digest_after
 
 _monotonic: Final = time.monotonic
 
@@ -34,6 +35,8 @@ class Writer:
         self._lock = threading.RLock()
         #: The number of the first of the gathered items.
         self.first = 0
+        #: Of the items before it. None if the stream cannot resume, so that nothing will be compared.
+        self.digest: int | None = None
         self._gathered: list[bytes] = []
         #: The bytes of all items so far, and of those before the gathered ones.
         self._bytes = self._sent_bytes = 0
@@ -43,6 +46,10 @@ class Writer:
         self._send_at = 0.0
         self._is_flush_due = False
         self._shelf: Shelf | None = None
+
+    def skip(self, item: bytes | wire.Payload) -> None:
+        """The reader has this item from an earlier attempt."""
+        self.digest = digest_after(self.digest or 0, item)
 
     def add(self, payload: bytes) -> bool:
         """Send a small item now or within a moment. Returns whether to ask for the `obstacle`."""
@@ -72,14 +79,14 @@ class Writer:
         with self._lock:
             self._gathered.append(payload)
             self._bytes += len(payload)
-            self.flush()
+            self.flush(large=item)
             # So two large items can be on their way.
             self._bytes += limits.UNREAD_BYTES_MAX // 2
             self._sent_bytes = self._bytes
             shelf.kept.append((future, self._writes[-1][0]))
 
-    def flush(self, *, was_asked: bool = False) -> None:
-        """Send the gathered items."""
+    def flush(self, *, was_asked: bool = False, large: wire.Payload | None = None) -> None:
+        """Send the gathered items. `large` is the item that the only gathered payload stands for."""
         with self._lock:
             if was_asked:
                 self._is_flush_due = False
@@ -88,11 +95,14 @@ class Writer:
                 return
             count, payloads = len(items), b"".join(items)
             size = len(payloads)
-            call = self._call("write", neutral.pack({"first": first}), payloads)
+            digest = None if self.digest is None else digest_after(self.digest, large or payloads)
+            arguments = {"first": first} if digest is None else {"first": first, "digest": digest}
+            call = self._call("write", neutral.pack(arguments), payloads)
             # No calls in these lines; see `interrupts`. The service drops what is written twice.
             self._writes += ((call, first, self._sent_bytes),)
             del self._gathered[:count]
             self.first += count
+            self.digest = digest
             self._sent_bytes += size
         self._calls.push()
 
