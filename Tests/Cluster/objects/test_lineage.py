@@ -164,7 +164,7 @@ def test_a_copy_is_replaced_and_a_loss_is_named(cluster: Cluster, client: isthmu
 
 
 @pytest.mark.timing
-def test_a_recomputed_value_of_another_size_is_logged(cluster, client, tmp_path):
+def test_a_recomputed_value_of_another_size_is_logged(cluster, client, tmp_path, caplog):
     source = tmp_path / "source"
     source.write_bytes(bytes(2 << 20))
     same, changed = client.submit(bytes, 2 << 20), client.submit(Path.read_bytes, source)
@@ -177,6 +177,7 @@ def test_a_recomputed_value_of_another_size_is_logged(cluster, client, tmp_path)
     assert "has another size" not in cluster.log("scheduler")
     assert client.submit(len, changed).result(60) == 3 << 20
     eventually(lambda: "has another size" in cluster.log("scheduler"), "the scheduler warns")
+    eventually(lambda: f"task {changed.task_id} of " in caplog.text, "the client warns")
 
 
 @pytest.mark.timing

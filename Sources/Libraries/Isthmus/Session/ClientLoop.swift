@@ -480,7 +480,11 @@ extension ClientLoop {
         case .directOffer:
             session.take(try DirectOffer(decoding: &body)) { try poller.watch($0, token: Token.direct) }
         case .serviceMessage:
-            console.take(try DebugMessage(decoding: try ServiceMessage(decoding: &body).bytes), of: session)
+            let message = try ServiceMessage(decoding: &body)
+            if message.service == "warnings" {
+                return logger.warning("\(String(decoding: message.bytes, as: UTF8.self))")
+            }
+            console.take(try DebugMessage(decoding: message.bytes), of: session)
         // This client never offers to run tasks itself.
         case .function, .runInside: return
         case .outcome: preconditionFailure("outcomes are handled by the caller")

@@ -107,6 +107,7 @@ struct ClientSettings: Sendable {
         var fields = [
             Field("host", .string(hostName())), Field("pid", .unsigned(UInt64(processID()))),
             Field("name", .string(name)), Field("user", .string(Client.user)),
+            Field("warnings", .flag(true)),
             Field("value_bytes", .unsigned(UInt64(Limits.valueBytesUnaskedMax))),
         ]
         if let lease {

@@ -3,6 +3,7 @@
 import Logging
 import ObjectStore
 import SchedulerCore
+import SessionTransport
 import TaskModel
 import Wire
 
@@ -106,15 +107,24 @@ final class Lineages: Part {
     /// Call it before a recomputed value replaces the lost one, of which only the size is left to compare.
     func compare(recomputed reference: StoredReference, of task: TaskHandle) {
         let before = objects[task].valueBytes
-        guard before > 0, before != reference.object.bytes, now >= warnsOfChangeAt else { return }
+        guard before > 0, before != reference.object.bytes else { return }
+        let function = objects[task].lineage?.functionName ?? ""
+        let warning =
+            "a lost value was computed again and has another size, so its readers may have seen different "
+            + "values; if the function is not deterministic, declare that its tasks are not idempotent"
+        if let client = peers.client(tasks[task].client), !client.isClosed, client.transport != nil,
+            client.hello.fields["warnings"]?.flag == true, !client.isWarnedOfChangedValue
+        {
+            client.isWarnedOfChangedValue = true
+            let text = "task \(tasks[task].id) of \(function): \(warning)"
+            client.link.write(ServiceMessage(service: "warnings", Array(text.utf8)))
+        }
+        guard now >= warnsOfChangeAt else { return }
         warnsOfChangeAt = now + Limits.changedValueWarningInterval
         logger.warning(
-            """
-            a lost value was computed again and has another size, so its readers may have seen different \
-            values; if the function is not deterministic, declare that its tasks are not idempotent
-            """,
+            "\(warning)",
             metadata: [
-                "task": "\(tasks[task].id)", "function": "\(objects[task].lineage?.functionName ?? "")",
+                "task": "\(tasks[task].id)", "function": "\(function)",
                 "bytes_before": "\(before)", "bytes": "\(reference.object.bytes)",
             ])
     }

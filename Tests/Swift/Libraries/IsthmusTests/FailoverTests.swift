@@ -110,4 +110,25 @@ private final class Programs {
         await client.close()
         #expect(try programs.log("standby").contains("scheduler leads"))
     }
+
+    @Test func `The client is warned if a recomputed value has another size`() async throws {
+        let (programs, log) = (try Programs(), LogRecorder())
+        let isthmus = try Build.binary ?? Build.product("isthmus")
+        let scheduler = ["scheduler", "--directory", programs.folder + "/state", "--worker-lease", "1"]
+        try await programs.start("scheduler", isthmus, scheduler, until: "scheduler listens")
+        let address = String(
+            try #require(try programs.log("scheduler").firstMatch(of: /ipc:\S+\.ipc/)).output)
+        let worker = ["worker", "--slots", "1", "--connect", address, "--python", Build.python ?? "python3"]
+        try await programs.start("first", isthmus, worker, until: "{")
+        let client = try await Client(connecting: address, logger: log.logger)
+        let source = "import os\ndef grow(): return bytes((2 << 20) + os.getpid())"
+        let value = try await client.submit(.python(source: source, name: "grow"), as: Data.self)
+        _ = try await value.outcome
+        programs.kill("first")
+        try await programs.start("second", isthmus, worker, until: "{")
+        try await eventually("the worker is lost") { try programs.log("scheduler").contains("worker lost") }
+        #expect(try await client.submit(.python("builtins:len"), value, as: Int.self).value > 2 << 20)
+        try await eventually("the warning") { log.all.contains { $0.contains("has another size") } }
+        await client.close()
+    }
 }

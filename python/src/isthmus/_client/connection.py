@@ -154,6 +154,7 @@ class Connection:
             keys, hello = access_of_task()
         check_address(address, keys, is_awaited=is_own_cluster(address))
         hello |= introduction(address, given.name, given.lease, given.durability, given.is_detached)
+        hello["warnings"] = True
         if given.discards:
             hello["discard"] = True
         if given.origin:
@@ -162,8 +163,7 @@ class Connection:
             hello["debugging"] = True
         number = int.from_bytes(os.urandom(8), "little") | 1
         engine = Engine(search_at(address, keys), number, hello, given.reconnect_timeout)
-        if "debugging" in hello:
-            engine.link.receiver.when_debugged = lambda record: engine.later(partial(_debug, engine, record))
+        engine.link.receiver.when_told = lambda record: engine.later(partial(_take_message, engine, record))
         if given.renews:
             engine.link.ending.renews = True
             engine.link.search.expect_restarts()
@@ -290,7 +290,11 @@ def _send_main_by_value() -> None:
         cloudpickle.register_pickle_by_value(main)
 
 
-def _debug(engine: Engine, record: bytes) -> None:
+def _take_message(engine: Engine, record: bytes) -> None:
+    """A service message begins with the length and the name of its service."""
+    if record[1 : 1 + record[0]] == b"warnings":
+        logging.getLogger("isthmus").warning("%s", str(record[1 + record[0] :], "utf-8", "replace"))
+        return
     from . import debug_console
 
     debug_console.take(engine, record)

@@ -77,7 +77,7 @@ class Receiver:
         #: Prints the output of tasks, if this was requested.
         self.forwarder: Forwarder | None = None
         #: Called with each message of a debugger, if the hello has asked for them.
-        self.when_debugged: Callable[[bytes], None] | None = None
+        self.when_told: Callable[[bytes], None] | None = None
         #: Called with the outcome of each task that was refused.
         self.when_refused: Callable[[wire.OutcomeHead], None] | None = None
 
@@ -170,8 +170,8 @@ class Receiver:
             self._suspension.take(*wire.decode_report(frame, record, attachments))
         elif record.type == wire.DIRECT_OFFER and ledger.direct is not None:
             ledger.direct.offered(frame[record.start : record.end])
-        elif record.type == wire.SERVICE_MESSAGE and self.when_debugged is not None:
-            self.when_debugged(frame[record.start : record.end])
+        elif record.type == wire.SERVICE_MESSAGE and self.when_told is not None:
+            self.when_told(frame[record.start : record.end])
         elif record.type == wire.BACKENDS:
             ledger.backends = wire.decode_backends(frame, record)
         elif record.type in (wire.MEMORY_REPORT, wire.BATCH_REPORT):
