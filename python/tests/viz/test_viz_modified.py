@@ -28,10 +28,12 @@ def test_a_modified_array_is_reported(name, draw):
         drawn(64, 64)
 
 
-def test_a_large_table_is_compared_too():
-    table = columns(200_000)
+@pytest.mark.parametrize("rows", [slice(None), slice(1, 2)], ids=["all", "one"])
+@pytest.mark.parametrize("kind", ["f8", "f4", "i2"])
+def test_a_large_table_is_compared_too(rows, kind):
+    table = {"x": np.ones(400_000, kind)[::2], "y": np.arange(200_000)}
     scene = viz.points(table)
-    table["x"] *= 2
+    table["x"][rows] *= -1
     with pytest.warns(UserWarning, match="has been modified"):
         scene.aggregate(4, 4)
 

@@ -25,7 +25,7 @@ LEGEND_ENTRIES_MAX: Final = 12
 #: The equalised scale is fitted to a sample of so many cells, which is exact to a level of colour.
 SCALE_SAMPLE_MAX: Final = 1 << 18
 
-#: The number of rows of each partition, evenly spread, that show whether its table has been modified.
+#: The number of rows of each partition, evenly spread, that are compared in their order.
 COMPARED_ROWS_MAX: Final = 1 << 16
 
 #: Files with fewer rows are read before a cluster would have started.

@@ -97,8 +97,7 @@ class Piece:
             column = table[name]
             column = getattr(getattr(column, "array", column), "codes", column)
             if isinstance(getattr(column, "dtype", None), np.dtype):
-                step = len(column) // limits.COMPARED_ROWS_MAX + 1
-                found[name] = zlib.crc32(np.asarray(column)[::step].tobytes())
+                found[name] = _checksum(np.asarray(column))
         return found
 
     def modified_columns(self) -> list[Any]:
@@ -157,6 +156,15 @@ class Piece:
         stored = 0 if self.is_file else tables.bytes_of(table)
         extent = Extent(len(part), part.bounds(), stored, cores=machine.cores())
         return Survey(extent, sizes, is_declared, times), part
+
+
+def _checksum(column: NDArray[Any]) -> int:
+    """A CRC of all rows would take half as long as drawing them, and their sum alone ignores their order."""
+    sample = zlib.crc32(column[:: len(column) // limits.COMPARED_ROWS_MAX + 1].tobytes())
+    if column.dtype.kind not in "biufmM" or column.itemsize not in {1, 2, 4, 8}:
+        return sample
+    bits = column.view(f"u{column.itemsize}")
+    return int(bits.sum(dtype=bits.dtype)) << 32 | sample
 
 
 def survey(piece: Piece) -> Survey:
