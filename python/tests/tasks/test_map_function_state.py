@@ -82,6 +82,10 @@ def test_reading_and_loading_on_first_use_are_not_reported():
         assert warnings_of(function) == ""
 
 
-def test_the_warning_reaches_the_client(cluster, caplog):
-    assert list(cluster.map(tally(), range(4), timeout=WAIT)) == [0, 1, 2, 3]
+@pytest.mark.parametrize(
+    "options", [{}, {"idempotent": False}, {"concurrency": 2, "mode": "thread"}], ids=str
+)
+def test_the_warning_reaches_the_client(cluster, caplog, options):
+    guests.warn_once.cache_clear()
+    assert list(cluster.options(**options).map(tally(), range(4), timeout=WAIT)) == [0, 1, 2, 3]
     assert "a call of map has modified self.seen['count']" in caplog.text

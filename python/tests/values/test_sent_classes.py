@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import numpy as np
 import pytest
 from kit.cluster import DEADLINE_SECONDS as WAIT
 from kit.cluster import eventually
 
 from isthmus import Client
+from isthmus._values.pickling import changed_classes
 
 SCRIPT = """
 factor = 2
@@ -61,6 +63,22 @@ def test_a_change_after_a_future_got_its_value_is_reported_once(cluster, caplog,
     )
     predict(cluster, future)
     assert caplog.text.count("has changed since it was sent") == 1
+
+
+@pytest.mark.parametrize("is_array", [False, True])
+def test_a_change_right_after_a_comparison_is_reported(cluster, caplog, monkeypatch, is_array):
+    # On a busy machine, a single comparison can take long enough to earn a pause.
+    monkeypatch.setattr(changed_classes, "_PAUSES_OWED_SECONDS", 3600)
+    script = {"__name__": "__main__"}
+    exec(SCRIPT, script)
+    script["factor"] = factor = np.zeros(3) if is_array else [0]
+    future = cluster.put(script["Model"]())
+    for _ in range(2):
+        cluster.submit(id, future)
+    assert "has changed" not in caplog.text
+    factor[0] = 1
+    cluster.submit(id, future)
+    assert "has changed since it was sent" in caplog.text
 
 
 def test_a_call_that_has_the_changed_class_itself_is_not_reported(cluster, caplog):

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from isthmus_bridge.runtime import guests
 
-__all__ = ["FunctionState", "state_of"]
+__all__ = ["FunctionState", "run_element", "state_of"]
 
 _VALUES_MAX: Final = 256
 _ITEMS_MAX: Final = 32
@@ -84,6 +84,15 @@ def state_of(function: object) -> FunctionState | None:
             _kept[:] = [function]
         _states[id(function)] = state
     return state
+
+
+def run_element(function: Any, /, *args: Any) -> Any:
+    """Make one call of a `map` that has no chunks, and compare the state of its function."""
+    state = state_of(function)
+    value = function(*args)
+    if state is not None:
+        state.check(function)
+    return value
 
 
 def _read(function: object) -> dict[_Path, object]:

@@ -10,16 +10,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
+from types import BuiltinFunctionType, FunctionType
 from typing import Any
 
 from isthmus_bridge.base.client_features import hooks, observers
 from isthmus_bridge.tasks.chunks import run_chunk
+from isthmus_bridge.tasks.function_state import run_element
 
 from ..._base import limits as client_limits
 from ..._base.function_names import function_name
 from ..._base.interrupts import raise_if_from_handler
 from ..._protocol import wire
 from ..._session.link.option_sets import with_name
+from ..._values.command import Command
 from ..._values.pickling.diagnosis import too_large_calls, wrapped
 from ..._values.pickling.handles import HandleError
 from ..._values.pickling.packing import pack
@@ -32,6 +35,10 @@ from ..ties.values import has_handle, submit_tied
 from . import limits
 from .copies import ChunkTooLarge, separated
 from .pace import Chunk, Columns, Pace
+
+
+def _may_have_state(function: object) -> bool:
+    return not isinstance(function, FunctionType | BuiltinFunctionType | type | Command)
 
 
 class Sender:
@@ -64,7 +71,9 @@ class Sender:
             function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
         if not isinstance(function, SwiftFunction):
             self._options = with_name(self._options, f"map({name})" if chunked else name)
-            self._called = partial(run_chunk, function) if chunked else function
+            self._called = function
+            if chunked or _may_have_state(function):
+                self._called = partial(run_chunk if chunked else run_element, function)
             try:
                 self._number = submitter.definitions.define_value(self._called)
             except NotSerializable:

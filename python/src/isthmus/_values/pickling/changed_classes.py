@@ -22,6 +22,8 @@ from .captured import Watch
 _CLASSES_MAX: Final = 32
 #: The pause after a comparison, as a multiple of its time. A loop of `submit` thus hardly pays for it.
 _PAUSE_FACTOR: Final = 50
+#: Pauses are left out until they add up to this, so only such a loop or a large class goes uncompared.
+_PAUSES_OWED_SECONDS: Final = 1.0
 
 
 @dataclass
@@ -38,7 +40,8 @@ class ChangedClasses:
 
     def __init__(self) -> None:
         self.sent: list[_Sent] = []
-        self._next_check = 0.0
+        #: When the pauses of all comparisons so far would have ended.
+        self._paused_until = 0.0
 
     def add(self, kind: type, digest: bytes | None) -> None:
         """The client sends this class for the first time."""
@@ -58,19 +61,22 @@ class ChangedClasses:
     def check(self) -> None:
         """A task with futures among its arguments is submitted."""
         began = time.perf_counter()
-        if began < self._next_check:
+        if began < self._paused_until - _PAUSES_OWED_SECONDS:
             return
         for sent in self.sent:
             kind = sent.kind()
-            if kind is None or sent.digest is None or (sent.watch is not None and sent.watch.holds(kind)):
+            if kind is None or sent.digest is None:
+                continue
+            # A blind watch misses changes, such as those inside an array.
+            if sent.watch is not None and not sent.watch.is_blind and sent.watch.holds(kind):
                 continue
             compared = time.perf_counter()
             _compare(sent, kind)
-            if sent.watch is not None:
+            if sent.watch is not None and not sent.watch.is_blind:
                 # That work does not recur, so it earns no pause.
                 began += time.perf_counter() - compared
         ended = time.perf_counter()
-        self._next_check = ended + _PAUSE_FACTOR * (ended - began)
+        self._paused_until = max(self._paused_until, ended) + _PAUSE_FACTOR * (ended - began)
 
 
 def _watch(kind: type) -> Watch | None:

@@ -11,6 +11,7 @@ from typing import Any, Final
 from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.base.exceptions import type_name
 from isthmus_bridge.tasks.chunks import run_chunk
+from isthmus_bridge.tasks.function_state import run_element
 from isthmus_bridge.tasks.graphs import Listing
 
 from ..._base import limits
@@ -132,7 +133,7 @@ def too_large_calls(
 def _of_call(function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Iterator[Part]:
     if type(function) is Listing:
         function = function.function
-    if type(function) is functools.partial and function.func is run_chunk:
+    if type(function) is functools.partial and function.func in (run_chunk, run_element):
         function = function.args[0]
     called = _called(function)
     for n, value in enumerate(args, 1):
