@@ -120,6 +120,11 @@ package final class CachePart: WorkerPart {
 
     package func take(_ message: [UInt8]) { post(.note(message)) }
 
+    package func executorsWereRestarted(then done: @escaping @Sendable () -> Void) {
+        // The mailbox only refuses when the loop has ended.
+        if (try? mailbox.withLock { $0 }?.post(.removeToken(then: done))) == nil { done() }
+    }
+
     package func drain() { post(.drain) }
 
     package func stop() {

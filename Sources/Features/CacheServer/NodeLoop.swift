@@ -5,9 +5,17 @@ import Posix
 import SessionTransport
 import TaskModel
 
+extension Limits {
+    /// How long a restart of the executors waits for the cache. It is more than a read lease lasts, and less
+    /// than the scheduler waits for a worker.
+    fileprivate static let cacheTokenTimeout = Interval.seconds(2)
+}
+
 /// From the worker's loop.
 enum NodeCommand: Sendable {
     case note([UInt8])
+    /// Makes clients forget the results of cached tasks that they keep, and then calls the closure.
+    case removeToken(then: @Sendable () -> Void)
     case drain
     case stop
 }
@@ -33,6 +41,8 @@ final class NodeLoop {
     private let commands: Mailbox<NodeCommand>
     private let tell: (ServiceNote) -> Void
     private var actions: [NodeAction] = []
+    /// The closures of `removeToken`, by the ids of their requests.
+    private var removals: [UInt64: @Sendable () -> Void] = [:]
     private var now = MonotonicClock.now
     private var timeOfDay = WallClock.sinceUnixEpoch
 
@@ -104,6 +114,7 @@ final class NodeLoop {
             switch command {
             case .stop: return false
             case .drain: absorb(.drainRequested)
+            case .removeToken(let done): removeToken(then: done)
             case .note(let bytes):
                 switch ServiceNote(bytes) {
                 case .grant(let grant): absorb(.granted(grant))
@@ -118,6 +129,16 @@ final class NodeLoop {
             }
         }
         return true
+    }
+
+    private func removeToken(then done: @escaping @Sendable () -> Void) {
+        guard let cache = core.id(ofCache: CachedTasks.cacheName) else { return done() }
+        let token = Item(CacheKey(Array(CachedTasks.token.utf8)))
+        var request = CacheRequest(
+            cache: cache, client: randomUInt64(), sequence: 1, verb: .delete, items: [token])
+        request.timeout = Limits.cacheTokenTimeout
+        removals[request.client] = done
+        absorb(.requested(request, by: Token.commands))
     }
 
     private func accept() throws {
@@ -157,6 +178,7 @@ final class NodeLoop {
         switch action {
         case .increment(let range):
             for counter in range { counters[counter] &+= 1 }
+        case .reply(let reply, Token.commands): removals.removeValue(forKey: reply.client)?()
         case .reply(let reply, let caller):
             let message = LineMessage.reply(reply).encoded
             if !relay.reply(message, to: caller, now: now) { lines.send(message, over: caller) }

@@ -19,6 +19,8 @@ package protocol WorkerPart: Sendable {
     ///   - send: passes a message to the service from any thread. Without a scheduler, it is lost.
     func start(host: String?, send: @escaping @Sendable ([UInt8]) -> Void)
     func take(_ message: [UInt8])
+    /// Asks it to forget what the old executors' code has produced. It calls `done` once, from any thread.
+    func executorsWereRestarted(then done: @escaping @Sendable () -> Void)
     /// Asks it to hand over what it keeps.
     func drain()
     /// Whether it has handed everything over. It sends a message after this becomes true, to wake the loop.
@@ -106,6 +108,15 @@ final class RunningParts {
             addresses[part.service] = part.address
         }
         return addresses
+    }
+
+    /// Sends the answer to a restart of the executors once all running parts have followed it.
+    func answerRestart(with answer: [UInt8]) {
+        let send = answering(ExecutorRestarts.service)
+        let chain = started.reduce({ send(answer) } as @Sendable () -> Void) { next, part in
+            { part.executorsWereRestarted(then: next) }
+        }
+        chain()
     }
 
     func endSession() { heard = [] }

@@ -30,6 +30,22 @@ func registerServiceFunctions(in registry: inout TaskRegistry) {
         try await client().event(rate).set()
         return try await client().event(path).wait()
     }
+    // Returns the contents of a file, which it has read before it waits for the event of that name.
+    registry.register("readAndWait") { (reversedPath: String) async throws -> String in
+        let text = try String(contentsOfFile: String(reversedPath.reversed()), encoding: .utf8)
+        try await client().event("has read \(text)").set()
+        _ = try await client().event(text).wait()
+        return text
+    }
+    registry.register("computeInCache") { (cache: ClusterCache<Int>) async throws -> Int in
+        try await cache.getOrCompute("answer") { 42 }
+    }
+    registry.register("askActor") { (name: String) async throws -> String in
+        let actor = try await client().findActor(name)
+        if let actor { return try await actor.call("upper", as: String.self).value }
+        let own = try await client().actor(.python("builtins:str"), "tea")
+        return try await own.call("upper", as: String.self).value
+    }
     registry.register("reportHalf") { () async throws -> Bool in
         try await TaskContext.current?.reportProgress(1, of: 2, message: "half") ?? false
     }

@@ -1,6 +1,7 @@
 """The option `cache` for Swift functions. `draw` gives another value each time that it runs."""
 
 import base64
+import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -11,6 +12,7 @@ from kit.cluster import RELEASE
 import isthmus
 
 FUNCTIONS = RELEASE / "TestFunctions"
+AGAIN = "computed again: "
 draw = isthmus.swift("draw")
 
 
@@ -58,13 +60,14 @@ def test_a_call_runs_again_if_its_file_has_changed_or_gone(cached, tmp_path, way
         # Reversed, the argument names no folder, so only the result leads to the file.
         future = cached.submit(isthmus.swift("train"), rate, way, str(model.parent)[::-1])
         future.result()
-        return future.outcome.detail, float(model.read_text())
+        return future.outcome.detail.partition("/")[0], float(model.read_text())
 
     model = tmp_path / "out" / "model"
     model.parent.mkdir()
-    assert list(map(trained, [0.1, 0.5, 0.1, 0.1])) == [("", 0.1), ("", 0.5), ("", 0.1), ("cached", 0.1)]
+    assert list(map(trained, [0.1, 0.5])) == [("", 0.1), ("", 0.5)]
+    assert list(map(trained, [0.1, 0.1])) == [(AGAIN, 0.1), ("cached", 0.1)]
     model.unlink()
-    assert trained(0.1) == ("", 0.1)
+    assert trained(0.1) == (AGAIN, 0.1)
 
 
 def test_calls_that_write_one_file_at_the_same_time_are_reported(client, tmp_path, caplog):
@@ -82,7 +85,8 @@ def test_calls_that_write_one_file_at_the_same_time_are_reported(client, tmp_pat
     assert (alone.result(), alone.outcome.detail) == (True, "")
 
 
-def test_a_file_among_the_arguments_is_an_input(cached, tmp_path):
+@pytest.mark.parametrize("file", ["data", "data/file"])
+def test_a_file_or_folder_among_the_arguments_is_an_input(cached, tmp_path, file):
     def detail():
         future = cached.submit(draw, {str(tmp_path / "data"): 1})
         future.result()
@@ -90,8 +94,49 @@ def test_a_file_among_the_arguments_is_an_input(cached, tmp_path):
 
     assert [detail(), detail()] == ["", "cached"]
     for content in "12":
-        (tmp_path / "data").write_text(content)
-        assert [detail(), detail()] == ["", "cached"]
+        (tmp_path / file).parent.mkdir(exist_ok=True)
+        (tmp_path / file).write_text(content)
+        # A file that is not older than the call would count as its output.
+        os.utime(tmp_path / file, (0, int(content)))
+        assert [detail(), detail()] == [f"{AGAIN}{tmp_path}/data has changed", "cached"]
+
+
+def test_a_function_that_reads_a_cache_or_calls_an_actor_is_reported(client, caplog):
+    def detail(function, *args, **options):
+        future = client.options(cache=True, **options).submit(isthmus.swift(function), *args)
+        future.result()
+        return future.outcome.detail
+
+    prices = client.cache("prices").name
+    assert detail("doubleInCache", prices, "milk", cache_ttl=60) == detail("computeInCache", prices) == ""
+    detail("doubleInCache", prices, "tea")
+    assert 'the cached function doubleInCache reads the cache "prices", but' in caplog.text
+    assert detail("askActor", "nobody") == ""
+    with client.actor(str, "tea", name="shared"):
+        assert "the cached function askActor calls the actor" in detail("askActor", "shared")
+
+
+@pytest.mark.parametrize("refreshes", [False, True])
+def test_an_earlier_call_of_another_cluster_does_not_overwrite_a_refresh(client, tmp_path, refreshes):
+    def read(client, **options):
+        # Reversed, the argument names no file.
+        view = client.options(cache=tmp_path / "results", **options)
+        return view.submit(isthmus.swift("readAndWait"), str(tmp_path / "data")[::-1])
+
+    old = f"old {refreshes}"
+    (tmp_path / "data").write_text(old)
+    earlier = read(client, cache_refresh=refreshes)
+    assert client.event(f"has read {old}").wait(60)
+    (tmp_path / "data").write_text("new")
+    with isthmus.Client(slots=1, swift=FUNCTIONS) as other:
+        other.event("new").set()
+        assert read(other, cache_refresh=True).result() == "new"
+    client.event(old).set()
+    assert earlier.result() == old
+    assert "replaced while the call ran" in earlier.outcome.detail
+    assert read(client).result(60) == "new"
+    assert client.options(cache=tmp_path / "results").clear_cached(isthmus.swift("readAndWait")) == 1
+    assert list((tmp_path / "results").iterdir()) == []
 
 
 def test_a_folder_that_is_too_large_to_compare_is_named(client, tmp_path, caplog):
@@ -128,7 +173,7 @@ def test_results_belong_to_the_variables_and_libraries_of_the_executor(tmp_path,
     assert detail(NUMBER_OF_THIS_LOGIN=2, HOSTNAME="other", LD_LIBRARY_PATH=copy.parent) == "cached"
     assert detail(BLEND_STRENGTH=2) == ""
     recipe.write_text("coffee")
-    assert detail() == ""
+    assert detail() == f"{AGAIN}{recipe} has changed"
     with copy.open("ab") as file:
         file.write(b"another build")
     assert detail() == ""

@@ -5,10 +5,14 @@ import sys
 import uuid
 
 import pytest
+from kit.cluster import eventually
 
 import isthmus
+from isthmus._services.cache import units
+from isthmus._services.cache.cache import Cache
 from isthmus_bridge.runtime.files import stores
 from isthmus_bridge.tasks.cached import at_url, entries
+from isthmus_bridge.tasks.cached.in_cluster import NAME, TOKEN
 
 
 def draw(name):
@@ -64,6 +68,26 @@ def test_nor_does_it_undo_clearing_the_whole_store(cluster, cached, tmp_path):
             file.unlink()
 
     check(cluster, cached, draw, clear)
+
+
+def test_a_result_from_a_shard_that_is_cleared_late_does_not_stay_in_the_client(cluster, monkeypatch):
+    cached, cache, write = cluster.options(cache=True), cluster.cache(NAME), Cache._write
+
+    def is_answered():
+        future = cached.submit(os.urandom, 11)
+        return future.result() and not future.sequence
+
+    def write_with_late_shards(self, verb, *arguments):
+        if verb != units.CLEAR:
+            return (yield from write(self, verb, *arguments))
+        cache.delete(TOKEN)
+        eventually(is_answered, "the client answers again")
+        return cache.delete_many(set(cache.keys()) - {TOKEN})
+
+    first = cached.submit(os.urandom, 11).result()
+    monkeypatch.setattr(Cache, "_write", write_with_late_shards)
+    cache.clear()
+    assert cached.submit(os.urandom, 11).result() != first
 
 
 def test_clearing_another_function_costs_it_nothing(cluster, cached):

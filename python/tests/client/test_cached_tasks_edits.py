@@ -17,6 +17,7 @@ import pytest
 from kit.cluster import eventually
 
 from isthmus import Client
+from isthmus._client.cached_tasks import limits
 from isthmus.ml import Pipeline
 from isthmus_bridge.tasks.cached import entries, libraries
 from isthmus_bridge.tasks.cached.directory import Directory
@@ -98,12 +99,12 @@ def test_versions_of_shipped_code_and_data_keep_their_results(project: Project, 
     assert found == [(119, ""), (121, ""), (119, "cached"), (219, "")]
 
 
-@pytest.mark.parametrize("way", ["own", "all", "command", "unseen"])
-def test_the_client_forgets_its_answers_with_a_restart(project: Project, way: str) -> None:
+@pytest.mark.parametrize("way", ["own", "all", "command", "another client"])
+def test_the_client_forgets_its_answers_with_a_restart(project: Project, way: str, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "ANSWER_LEASE_SECONDS", 3600)
     client, name = project.client, f"edited_{way}"
     project.load(name, "def add(n): return n + 2")
-    reach = f"import {name} as m" if way == "command" else f"m = __import__({name!r})"
-    total = script(f"def f(n):\n {reach}\n return m.add(n)")["f"]
+    total = script(f"def f(n): return __import__({name!r}).add(n)")["f"]
 
     def is_answered() -> bool:
         future = client.options(cache=True).submit(total, 100)
@@ -113,12 +114,13 @@ def test_the_client_forgets_its_answers_with_a_restart(project: Project, way: st
     project.write(name, "def add(n): return n + 3")
     if way in {"own", "all"}:
         (client.restart_executors if way == "own" else client.restart_all_executors)()
+    elif way == "another client":
+        program = f"import isthmus; isthmus.Client({client.address!r}).restart_all_executors()"
+        subprocess.check_output([sys.executable, "-c", program])
     else:
         subprocess.check_output(
             [os.environ["ISTHMUS_BINARY"], "restart-executors", "--control", client.control]
         )
-    if way == "unseen":
-        eventually(lambda: project.call(total, 100)[0] == 103, "the lease ends")
     assert project.call(total, 100)[0] == 103
 
 

@@ -37,7 +37,7 @@ def run(tmp_path):
             def ask(function):
                 future = client.options(cache=str(tmp_path / "results")).submit(function)
                 assert future.result() == client.submit(function).result()
-                return future.outcome.detail
+                return future.outcome.detail.partition("computed again: ")[0]
 
             yield client, ask
 

@@ -57,7 +57,7 @@ def check(client: Client, function: Callable[..., Any], *args: Any, cache: Any =
         future = client.options(cache=cache).submit(function, *args)
         assert future.result() == function(*args)
         assert future.outcome is not None
-        assert future.outcome.detail == expected
+        assert future.outcome.detail.partition("computed again: ")[0] == expected
 
 
 @pytest.mark.parametrize("reader", readers())
@@ -68,6 +68,14 @@ def test_a_changed_file_is_a_miss(cluster: Client, tmp_path: Path, reader: str) 
     file.write_text("2")
     (tmp_path / "b.txt").write_text("3")
     check(cluster, *call)
+
+
+def test_a_miss_names_the_folder_that_a_string_happens_to_name(cluster: Client, tmp_path: Path) -> None:
+    check(cluster, len, str(tmp_path))
+    (tmp_path / "unrelated").touch()
+    future = cluster.options(cache=True).submit(len, str(tmp_path))
+    future.result()
+    assert future.outcome.detail == f"computed again: {tmp_path} has changed"
 
 
 def test_brackets_in_the_folder_of_a_pattern_are_no_wildcard(cluster: Client, tmp_path: Path) -> None:
@@ -125,7 +133,7 @@ def test_a_variable_counts_and_is_not_stored(monkeypatch: pytest.MonkeyPatch) ->
     assert inputs.checked(entry) == Entry(b"N.")
     assert b"north" not in entry.data
     monkeypatch.setenv("SHOP_REGION", "south")
-    assert inputs.checked(entry) is None
+    assert inputs.checked(entry) == "the variable SHOP_REGION"
 
 
 def test_version_1_is_read_and_is_a_miss_for_older_releases(

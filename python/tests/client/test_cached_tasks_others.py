@@ -27,7 +27,7 @@ def client(temporary):
 
 def call(client, function, *args, **options):
     future = client.options(cache=True, **options).submit(function, *args)
-    return future.result(), future.outcome.detail
+    return future.result(), future.outcome.detail.partition("computed again: ")[0]
 
 
 @pytest.mark.parametrize("way", ["python", "child", "same"])

@@ -36,7 +36,7 @@ def client(working):
 def detail(view, function, *args):
     future = view.submit(function, *args)
     future.result()
-    return future.outcome.detail
+    return future.outcome.detail.partition("computed again: ")[0]
 
 
 def writers():
@@ -198,4 +198,4 @@ def test_the_stored_kinds_of_outputs_are_read(client):
     Path("log").write_text("abc")
     assert inputs.checked(stored) == Entry(b"N.")
     Path("log").write_text("a")
-    assert inputs.checked(stored) is None
+    assert isinstance(inputs.checked(stored), str)

@@ -87,6 +87,8 @@ package struct CacheNode {
             ?? .origin
     }
 
+    package func id(ofCache name: String) -> CacheID? { caches.first { $0.map.name == name }?.map.id }
+
     func place(of cache: CacheID) -> Int? { caches.firstIndex { $0.map.id == cache } }
 
     /// - Parameter timeOfDay: since 1970. It only orders the writes to eventual caches.

@@ -159,6 +159,8 @@ public struct RemoteActor: Sendable {
                 "a call runs in the executor of its actor, so it has no resources, placement, mode or "
                     + "concurrency of its own: give them in the ActorOptions")
         }
+        // An actor that this process has made usually lasts only as long as the cached call that uses it.
+        if host == nil, pool == nil { CachedCall.observeRead?("calls the actor \(about.type)") }
         var options = options
         options.role = .call(actor: id)
         options.isIdempotent = options.isIdempotent && about.repeatsCalls

@@ -5,6 +5,9 @@ import Wire
 /// One task of a cached Swift function, in its executor. Only that knows which build runs, and has the values
 /// of the tasks among the arguments.
 final class CachedCall: Sendable {
+    /// Set while the function computes a result. It is told of reads that a hit could not check again.
+    @TaskLocal static var observeRead: (@Sendable (_ words: String) -> Void)?
+
     private let function: TaskRegistry.Function
     private let caching: ResultCaching
     private let initializer: NeutralValue
@@ -15,7 +18,7 @@ final class CachedCall: Sendable {
         (self.function, self.caching, self.initializer) = (function, caching, initializer)
     }
 
-    /// For the outcome: "cached", why a result was not stored, or nothing.
+    /// For the outcome: "cached", a warning, why a result was computed again or not stored, or nothing.
     var detail: String { note.withLock { $0 } }
 
     func run(_ arguments: CallArguments, isChunked: Bool) async throws -> NeutralValue {
@@ -25,7 +28,7 @@ final class CachedCall: Sendable {
         }
         let group = blake2b128(Array("swift:\(name)".utf8)).prefix(8).hexadecimal
         let store: any ResultStore =
-            try caching.directory.map { try DirectoryResults($0, group: group) }
+            try caching.directory.map { try DirectoryResults($0, group: group, refreshes: caching.refresh) }
             ?? ClusterResults(group: group, refreshes: caching.refresh)
         if arguments.keywords.first?.name == ResultCaching.clearing {
             return NeutralValue(try await store.clear())
@@ -65,7 +68,9 @@ final class CachedCall: Sendable {
         defer { lease?.release() }
         var watch = FileWatch()
         let shared = SharedOutputs()
-        let value = try await function.body.call(arguments)
+        // With a time to live, the user has accepted results that are out of date.
+        let observe: @Sendable (String) -> Void = { [self] in if caching.ttl == nil { warn(ofRead: $0) } }
+        let value = try await Self.$observeRead.withValue(observe) { try await function.body.call(arguments) }
         // A function may answer a cancellation with a part of its result.
         try Task.checkCancellation()
         let named = try ExecutorContext.summary.get().files.map { NeutralValue.string($0) }
@@ -94,6 +99,13 @@ final class CachedCall: Sendable {
         return (value, false)
     }
 
+    private func warn(ofRead words: String) {
+        let warning =
+            "warning: the cached function \(function.signature.name) \(words), but does not run again when "
+            + "the answer changes. Pass the answer or its version as an argument, or set a ttl"
+        note.withLock { $0 = warning }
+    }
+
     /// Nil if the store fails. The call then runs all the same.
     private func lease(_ key: String, in store: any ResultStore) async -> (any ResultLease)? {
         do {
@@ -107,9 +119,12 @@ final class CachedCall: Sendable {
     private func stored(_ key: String, in store: any ResultStore) async -> NeutralValue? {
         guard !caching.refresh, let data = try? await store.get(key),
             let result = StoredResult(data, key: key),
-            result.age <= caching.ttl ?? .infinity, result.hasCurrentFiles
+            result.age <= caching.ttl ?? .infinity
         else { return nil }
-        return result.value
+        guard let path = result.changedPath else { return result.value }
+        // In a chunk, an earlier element may have left a warning.
+        note.withLock { if $0.isEmpty { $0 = "computed again: \(path) has changed" } }
+        return nil
     }
 
     private func key(of arguments: [NeutralValue]) throws -> String {

@@ -1,5 +1,6 @@
 // Where the results of one Swift function are. docs/internals/state-formats.md has the format.
 
+import CacheCore
 package import FoundationEssentials
 import Posix
 import TaskModel
@@ -42,8 +43,8 @@ package struct StoredResult {
         files = states
     }
 
-    /// Whether the files that the call has read or written are as it has left them.
-    package var hasCurrentFiles: Bool { files.allSatisfy(\.isCurrent) }
+    /// A file or folder that the call has read or written, and that is not as the call has left it.
+    var changedPath: String? { files.first { !$0.isCurrent }?.path }
 
     /// In seconds. A time in the future shows a wrong clock, and counts like one in the past.
     var age: Double { abs(Double(WallClock.sinceUnixEpoch.nanoseconds) - Double(nanoseconds)) / 1e9 }
@@ -96,7 +97,7 @@ struct ClusterResults: ResultStore {
         func release() {}
     }
 
-    static let name = "isthmus.tasks"
+    static let name = CachedTasks.cacheName
     /// A decoded handle uses the client of the running task.
     private static let cache = Result { try NeutralValue.string(name).decoded(as: ClusterCache<Data>.self) }
 
@@ -123,16 +124,29 @@ struct DirectoryResults: ResultStore {
     private struct Draft: ResultLease {
         let path: String
         let result: String
+        /// Whether a refresh has begun since the call did. Clusters that share a directory share no lock.
+        let isSuperseded: @Sendable () -> Bool
 
-        func fill(_ data: Data) throws -> Bool { try completeDraft(path, with: Array(data), as: result) }
+        func fill(_ data: Data) throws -> Bool {
+            guard !isSuperseded(), try completeDraft(path, with: Array(data), as: result) else {
+                return false
+            }
+            // A whole refresh may have run between the check and the rename.
+            guard isSuperseded() else { return true }
+            removeFile(result)
+            return false
+        }
+
         func release() { removeFile(path) }
     }
 
     private let path: String
     private let group: String
     private let fileMode: Int
+    private let refreshes: Bool
 
-    init(_ path: String, group: String) throws {
+    init(_ path: String, group: String, refreshes: Bool) throws {
+        self.refreshes = refreshes
         let files = FileManager.default
         if !files.fileExists(atPath: path) { try makePrivateDirectory(path) }
         // The dot follows a link, and fails for a file.
@@ -150,11 +164,21 @@ struct DirectoryResults: ResultStore {
     func get(_ key: String) throws -> Data? { try Data(contentsOf: URL(filePath: file(key))) }
 
     func lease(_ key: String) throws -> any ResultLease {
+        let draft = try makeDraft()
+        // This file names the latest refresh of the key. It stays, because an earlier call may end later.
+        let latest = "\(path)/\(group).\(key).draft"
+        let readLatest: @Sendable () -> Data? = { try? Data(contentsOf: URL(filePath: latest)) }
+        if refreshes { _ = try completeDraft(try makeDraft(), with: Array(draft.utf8), as: latest) }
+        let seen = refreshes ? Data(draft.utf8) : readLatest()
+        return Draft(path: draft, result: file(key)) { readLatest() != seen }
+    }
+
+    private func makeDraft() throws -> String {
         // With the highest bit set, the number has the 16 digits by which Python knows a draft.
         let draft = "\(path)/\(group).\(String(randomUInt64() | 1 << 63, radix: 16)).draft"
         try writeNewFile(draft, [])
         try FileManager.default.setAttributes([.posixPermissions: fileMode], ofItemAtPath: draft)
-        return Draft(path: draft, result: file(key))
+        return draft
     }
 
     func clear() throws -> Int {

@@ -347,12 +347,12 @@ final class ExecutorPool {
     /// Answers the service of access or that of restarts. Both may find processes outdated.
     /// - Parameter outdate: tells the core, and returns whether that replaces the process.
     func take(
-        _ message: ServiceMessage, actors: Int, over link: OutgoingLink, now: Instant,
+        _ message: ServiceMessage, actors: Int, over link: OutgoingLink, parts: RunningParts, now: Instant,
         outdate: (ExecutorIndex) -> Bool
     ) throws(WireError) {
         guard message.service == AccessNote.service else {
-            return link.write(
-                try restarts.take(message, processes, actors: actors, now: now, outdate: outdate))
+            let answer = try restarts.take(message, processes, actors: actors, now: now, outdate: outdate)
+            return parts.answerRestart(with: answer.bytes)
         }
         for stale in access.take(try AccessNote(decoding: message), livingWithDetached, answeringOver: link) {
             _ = outdate(stale)

@@ -90,7 +90,8 @@ extension WorkerLoop {
         case DebugMessage.service: try take(fromScheduler: try DebugMessage(decoding: message.bytes))
         case PackageEnvironments.service: packages.reportProgress(true)
         case AccessNote.service, ExecutorRestarts.service:
-            try executors.take(message, actors: core.actorCount, over: link.outgoing, now: now) { executor in
+            try executors.take(message, actors: core.actorCount, over: link.outgoing, parts: parts, now: now)
+            { executor in
                 absorb(.executorOutdated(executor))
                 return core.isOutdated(executor)
             }

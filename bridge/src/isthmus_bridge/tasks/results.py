@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "CACHED",
+    "COMPUTED_AGAIN",
     "Detailed",
     "NotSerializableError",
     "Part",
@@ -41,6 +42,9 @@ _STREAM_ADVICE = ". To read its items as they come, call it with stream instead 
 
 CACHED = "cached"
 """The detail of the outcome of a task whose result was found in a cache."""
+
+COMPUTED_AGAIN = "computed again: "
+"""Begins the detail that says why a stored result was not used."""
 
 
 class Detailed:

@@ -46,7 +46,8 @@ class Outcome:
     `status` is "value", "exception", "cancelled", "lost", "timed out" or "refused". `reason` gives the cause
     if the status does not. `waited` is the time from acceptance to the start of the attempt, and `ran` is the
     run time of the attempt, both in seconds. `worker` is the session of the worker as sixteen hexadecimal
-    digits. `attempt` numbers the attempt. `detail` is "cached" if the option `cache` found the result.
+    digits. `attempt` numbers the attempt. `detail` is "cached" if the option `cache` found the result,
+    and begins with "computed again" if it found one whose files or variables have changed.
 
     `backend` is the name of the backend that ran the task: "native" for the cluster's own workers, "" if it
     never started. `choice` says why it ran there, and None if it never started:

@@ -86,6 +86,16 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
 
     /// The value of a key; nil if it was never written, or has been deleted, evicted or lost, or has expired.
     public func get(_ key: String) async throws -> Value? {
+        reportRead()
+        return try await lookUp(key)
+    }
+
+    /// A cached function does not notice when an entry changes. `getOrCompute` only saves it work.
+    private func reportRead() {
+        if !name.hasPrefix("isthmus.") { CachedCall.observeRead?("reads the cache \"\(name)\"") }
+    }
+
+    private func lookUp(_ key: String) async throws -> Value? {
         let item = Item(try coding.key(key))
         var stored = try await link.memory().nearCopy(of: item.key)
         if stored == nil {
@@ -96,6 +106,7 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
 
     /// The values of those keys that exist. Each is read by itself, not all at one moment.
     public func get(_ keys: some Sequence<String>) async throws -> [String: Value] {
+        reportRead()
         var values: [String: Value] = [:]
         for item in try await ask(.get, keys.map { Item(try coding.key($0)) }).flatMap(\.items) {
             values[item.key.text] = try item.value.map { try coding.value($0, of: item.key.text) }
@@ -105,7 +116,8 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
 
     /// Whether the key exists.
     public func contains(_ key: String) async throws -> Bool {
-        try await link.ask(.contains, [Item(try coding.key(key))]).number > 0
+        reportRead()
+        return try await link.ask(.contains, [Item(try coding.key(key))]).number > 0
     }
 
     /// Writes a value, which expires after `ttl`.
@@ -146,7 +158,7 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
     ) async throws -> Value {
         try await requireOrder(for: "getOrCompute")
         _ = try Self.interval(ttl)
-        if let value = try await get(key) { return value }
+        if let value = try await lookUp(key) { return value }
         // Python makes the same name, with FNV-1a.
         let digest = key.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
         let lock = try await "cache:\(link.memory().id):\(digest)"
@@ -167,14 +179,22 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
 
     /// The keys that begin with a prefix, sorted by their bytes.
     public func keys(prefix: String = "") async throws -> [String] {
-        try await link.ask(.list, [Item(try coding.key(prefix))]).items.map(\.key).sorted().map(\.text)
+        reportRead()
+        return try await link.ask(.list, [Item(try coding.key(prefix))]).items.map(\.key).sorted().map(\.text)
     }
 
     /// The number of entries.
-    public func count() async throws -> Int { Int(try await link.ask(.count, []).number) }
+    public func count() async throws -> Int {
+        reportRead()
+        return Int(try await link.ask(.count, []).number)
+    }
 
     /// Removes all entries.
-    public func clear() async throws { _ = try await link.ask(.clear, []) }
+    public func clear() async throws {
+        _ = try await link.ask(.clear, [])
+        // A client may have made a new token, and read an old result from a shard that was cleared later.
+        if name == CachedTasks.cacheName { try await delete(CachedTasks.token) }
+    }
 
     /// Removes the cache with its settings. A handle that is used afterwards makes it again.
     public func destroy() async throws {

@@ -67,6 +67,13 @@ APPENDED: Final = "appended"
 #: The place of the shipped files, for a result that has a path into them. This input has no name either.
 SHIPPED: Final = "shipped"
 
+#: How a miss names the inputs that are not simply a path.
+_WORDS: Final = {
+    VARIABLE: "the variable {}",
+    SETTINGS: "the list of settings files in working_dir",
+    SHIPPED: "the folder of the shipped code",
+}
+
 #: Texts such as "/" and "." are usually separators. No path of Linux is longer than this.
 PATH: Final = re.compile(r"(?![./~]*$)[^\0\n]{1,4096}")
 
@@ -86,13 +93,15 @@ def attached(entry: Entry, inputs: list[Input]) -> Entry:
     return entry._replace(data=_MARK + json.dumps(inputs).encode() + b"\n" + entry.data) if inputs else entry
 
 
-def checked(entry: Entry) -> Entry | None:
-    """The same object if it has no inputs, None if one has changed, and otherwise the entry without them."""
+def checked(entry: Entry) -> Entry | str:
+    """The entry without its inputs (the same object if it has none), or words for one that has changed."""
     if entry.data[: len(_MARK)] != _MARK:
         return entry
     line, _, data = entry.data.partition(b"\n")
-    is_current = all(state(kind, name) == then for kind, name, then in json.loads(line[len(_MARK) :]))
-    return entry._replace(data=data) if is_current else None
+    for kind, name, then in json.loads(line[len(_MARK) :]):
+        if state(kind, name) != then:
+            return _WORDS.get(kind, "{}").format(shipped.located(name))
+    return entry._replace(data=data)
 
 
 def state(kind: str, name: str) -> str | None:

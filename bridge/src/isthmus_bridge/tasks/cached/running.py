@@ -29,7 +29,7 @@ from isthmus_bridge.tasks.cached.origins import UnknownCode
 from isthmus_bridge.tasks.cached.roots import RootHasher, surroundings
 from isthmus_bridge.tasks.cached.values import LEAVES, UnhashableError, encoded
 from isthmus_bridge.tasks.cached.watching import Watch
-from isthmus_bridge.tasks.results import CACHED, Detailed
+from isthmus_bridge.tasks.results import CACHED, COMPUTED_AGAIN, Detailed
 
 if TYPE_CHECKING:
     from isthmus_bridge.tasks.cached.at_url import AtUrl
@@ -52,6 +52,8 @@ class _Call(NamedTuple):
     uses: frozenset[Use]
     classes: Sequence[type]
     arguments: tuple[Any, ...]
+    changed: list[str]
+    """Gets the input that has made a stored result a miss."""
 
     def texts(self) -> list[str]:
         return [value for value in self.arguments if type(value) is str]
@@ -128,7 +130,7 @@ class Runner:
             args, kwargs = _normalised(self._function, args, kwargs)
         if not kwargs and LEAVES.issuperset(map(type, args)):
             digest = hashlib.sha256(self._prefix + encoded(args)).digest()
-            call = _Call(digest, plan.remarks, self._uses, plan.classes, args)
+            call = _Call(digest, plan.remarks, self._uses, plan.classes, args, [])
         else:
             hasher = RootHasher()
             hasher.write(self._prefix, len(args), list(kwargs))
@@ -141,6 +143,7 @@ class Runner:
                 self._uses | hasher.uses,
                 classes,
                 (*args, *kwargs.values()),
+                [],
             )
         if not plan.searching:
             return call
@@ -195,7 +198,8 @@ class Runner:
         if self._plan.ttl is not None and abs(time.time() - stored.stored_at) > self._plan.ttl:
             return None
         try:
-            if (entry := inputs.checked(stored)) is None:
+            if isinstance(entry := inputs.checked(stored), str):
+                call.changed.append(entry)
                 return None
             # Also if the pickle is passed on, because one that cannot be loaded any more must be a miss.
             value = entries.load(entry, call.classes)
@@ -275,7 +279,8 @@ class Runner:
             return Detailed("the result was not stored: it was cleared or replaced while the call ran", value)
         # With a time to live, the user has accepted results that are out of date.
         if not watch.warning or self._plan.ttl is not None:
-            return Detailed(self._detail, value)
+            reason = f"{COMPUTED_AGAIN}{call.changed[-1]} has changed" if call.changed else ""
+            return Detailed(self._detail or reason, value)
         detail = guests.WARNING + watch.warning
         self._warning = "" if self._is_whole_task else detail
         return Detailed(detail, value)

@@ -2,20 +2,18 @@
 
 A task that finds its result in the cache is an empty task and a lookup, so only a call without a task can be
 cheaper. To notice that the cache was cleared, the answers depend on a random token that is kept in it. The
-cache gives this process a copy of the token, so reading it rarely needs a message. Each new executor
-removes the token too, since it may have other code.
+cache gives this process a copy of the token, so reading it rarely needs a message. A worker removes the
+token when it restarts its executors, and so does each new executor, since it may have other code.
 """
 
 from __future__ import annotations
 
 import os
-import sys
 import time
 from collections.abc import Callable
 from concurrent.futures._base import FINISHED
 from typing import Any, Final, TypeVar
 
-from isthmus_bridge.runtime.imports import stamp
 from isthmus_bridge.tasks.cached.in_cluster import TOKEN
 from isthmus_bridge.tasks.results import CACHED
 
@@ -75,23 +73,15 @@ class Answered(Future[T]):
 
 
 class Lease:
-    """Lets a call through to an executor now and then, because anybody may have had them replaced."""
+    """Lets a call through to an executor now and then, because a new worker may have other code."""
 
-    def __init__(self, modules: set[str]) -> None:
-        files = (getattr(sys.modules.get(name), "__file__", None) for name in modules)
-        self._stamps = {file: stamp(file) for file in files if isinstance(file, str)}
-        self._checked = 0.0
+    def __init__(self) -> None:
         #: When the last call was submitted that an executor has found a result for.
         self.confirmed = 0.0
 
     def holds(self) -> bool:
-        """It ends for good with an edit that this process can see, since a restart is likely to follow."""
-        now = time.monotonic()
-        if now - self._checked > limits.ANSWER_FILES_SECONDS:
-            if any(stamp(file) != then for file, then in self._stamps.items()):
-                return False
-            self._checked = now
-        return now - self.confirmed < limits.ANSWER_LEASE_SECONDS
+        """Whether the client may answer."""
+        return time.monotonic() - self.confirmed < limits.ANSWER_LEASE_SECONDS
 
 
 class Answers:

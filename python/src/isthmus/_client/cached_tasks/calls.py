@@ -230,10 +230,8 @@ class CachedCalls:
         needs_tasks = self._engine.ledger.detached or plan.ttl or plan.refreshes or plan.searching
         if known.number and options.cache is True and options.result in {None, "pickle"} and not needs_tasks:
             known.make_task = self._ended_task
-            modules = {
-                name for name, _ in plan.uses or () if name != "__main__" and libraries.version(name) is None
-            }
-            known.lease = Lease(modules) if modules else None
+            if any(name != "__main__" and libraries.version(name) is None for name, _ in plan.uses or ()):
+                known.lease = Lease()
         while len(self._known) >= client_limits.VALUES_KEPT_MAX:
             self._drop(next(iter(self._known.copy())))
         self._known[key] = known

@@ -11,5 +11,3 @@ ANSWER_OVERHEAD_BYTES: Final = 200
 ANSWER_CHECK_SECONDS: Final = 0.05
 #: How long it answers for a function without asking an executor, which may be new and have other code.
 ANSWER_LEASE_SECONDS: Final = 1.0
-#: How often it looks whether the function's files were edited. No executor is replaced so fast.
-ANSWER_FILES_SECONDS: Final = 0.002

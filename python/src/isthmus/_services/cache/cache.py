@@ -182,11 +182,19 @@ class Cache(Generic[T]):
 
     def clear(self) -> None:
         """Remove all entries."""
-        run(self._write(units.CLEAR, []))
+        run(self._clear())
 
     async def clear_async(self) -> None:
         """Like `clear`."""
-        await run_async(self._write(units.CLEAR, []))
+        await run_async(self._clear())
+
+    def _clear(self) -> Steps[None]:
+        from isthmus_bridge.tasks.cached.in_cluster import NAME, TOKEN
+
+        yield from self._write(units.CLEAR, [])
+        if self.name == NAME:
+            # A client may have made a new token, and read an old result from a shard that was cleared later.
+            yield from self._write(units.DELETE, [(encode_key(TOKEN), b"")])
 
     def destroy(self) -> None:
         """Remove the cache with its settings. Using a handle afterwards creates the cache again."""

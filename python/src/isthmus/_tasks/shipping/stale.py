@@ -47,7 +47,8 @@ class StaleWatch(FolderWatch):
 
     def restarted(self) -> None:
         """From now on, executors import the files as they are now."""
-        self._announce()
+        for memory in list(memories):
+            memory.forget()
         self._begin()
 
     def _begin(self) -> None:
@@ -58,13 +59,8 @@ class StaleWatch(FolderWatch):
 
     def all_restarted(self) -> None:
         """All executors of the cluster are new. That does not renew files that were shipped."""
-        self._announce()
         if not self._shipment.has_code:
             self.restarted()
-
-    def _announce(self) -> None:
-        for memory in list(memories):
-            memory.forget()
 
     def reloading(self, name: str, path: str) -> None:
         """A module is being reloaded from this file."""

@@ -14,6 +14,7 @@ from isthmus import Client, Future, TaskFunction, TaskRefused, TaskView
 from isthmus.options import TaskOptions
 from isthmus_bridge.runtime.files.names import is_url
 from isthmus_bridge.runtime.guests import WARNING, warn_once
+from isthmus_bridge.tasks.results import COMPUTED_AGAIN
 
 from ..._session.link.swift_definitions import BuildChecked
 from . import tasks
@@ -52,7 +53,8 @@ def report(step: str, future: Future[Any]) -> str:
     if detail.startswith(WARNING):
         warn_once(detail)
     elif detail not in {"", "cached"}:
-        logging.getLogger("isthmus").warning("step %r: %s", step, detail)
+        level = logging.INFO if detail.startswith(COMPUTED_AGAIN) else logging.WARNING
+        logging.getLogger("isthmus").log(level, "step %r: %s", step, detail)
         return detail
     return ""
 
