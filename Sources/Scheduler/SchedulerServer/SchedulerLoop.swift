@@ -146,6 +146,7 @@ package struct SchedulerLoop: ~Copyable {
         outbox.sendLists()
         shutdown.proceedWithStop()
         acceptor.flush(now: now)
+        recovery.recordKeys()
         telemetry.observe()
     }
 

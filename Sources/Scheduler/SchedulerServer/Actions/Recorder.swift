@@ -59,6 +59,15 @@ final class Recorder: Part {
         }
     }
 
+    func recordDroppedCounts() {
+        defer { peers.directory.changedCounts.removeAll(keepingCapacity: true) }
+        guard state.isDurable else { return }
+        for name in peers.directory.changedCounts.sorted() {
+            let count = peers.directory.droppedCounts[name, default: 0]
+            state.writer.write(.droppedResults, UInt64(count), of: name)
+        }
+    }
+
     /// Nil also if the session was closed in the turn that opened it. The store never hears of it.
     private func durableClient(of task: TaskHandle) -> ClientPeer? {
         guard tasks.holds(task), let client = peers.client(tasks[task].client), client.isDurable,
@@ -142,6 +151,12 @@ final class Recorder: Part {
             write(client, writer)
         }
         results.batches.writeFetches(writer)
+        for (name, count) in peers.directory.droppedCounts.sorted(by: <) {
+            writer.write(.droppedResults, UInt64(count), of: name)
+        }
+        for key in state.keys.keys.sorted() {
+            writer.write(.keyAdmitted, state.keys[key] == true ? 1 : 0, of: key)
+        }
         hosting.host.snapshot { writer.write($0) }
         return writer.takeCommits()
     }

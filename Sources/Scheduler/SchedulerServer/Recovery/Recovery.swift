@@ -24,6 +24,7 @@ final class Recovery: Part {
     private let sessions: Sessions
     private let input: PeerInput
     private let restorer: Restorer
+    private let keys: KeyHistory
 
     /// A permanent error of the store, and the hash of the commit that is its reason, if any.
     private(set) var failure: String?
@@ -48,6 +49,7 @@ final class Recovery: Part {
         restorer = Restorer(
             basics, catalog: catalog, ledger: ledger, hosting: hosting, results: results, runner: runner,
             sessions: sessions)
+        keys = KeyHistory(basics)
         acceptor.standBy(now: now)
     }
 
@@ -114,6 +116,8 @@ final class Recovery: Part {
         if !hosting.isInUse { hosting.host.leads(isOpen: { _ in true }, isAwaited: { _ in true }) }
         guard state.isDurable else { return }
         leadership.delaySnapshots(until: now + (state.store.lease ?? .zero))
+        keys.warnOfRevokedKeys()
+        reviewDroppedResults()
         let absent = sessions.awaitRestoredPeers()
         if hosting.isInUse {
             hosting.leadServices(awaiting: absent)
@@ -129,6 +133,20 @@ final class Recovery: Part {
             ])
     }
 
+    /// Releases before 0.5.0 store no counts of dropped results. But a detached session without graphs keeps
+    /// all its tasks until their results are dropped, so the gaps in its sequence numbers are such results.
+    private func reviewDroppedResults() {
+        var gaps: [String: Int] = [:]
+        for client in peers.allClients() {
+            guard let batch = client.batch, batch.kind == .detached, !batch.discardsResults,
+                !client.membership.hasInnerValues, let submitted = core.snapshot(of: client.handle)?.watermark
+            else { continue }
+            let kept = core.tasks(of: client.handle).count { !core.isReleased($0) }
+            gaps[batch.name, default: 0] += Int(clamping: submitted) - kept
+        }
+        peers.directory.reviewDropped(atLeast: gaps)
+    }
+
     private func retire() {
         leadership.retire()
         actions.removeAll()
@@ -140,10 +158,17 @@ final class Recovery: Part {
     func settle() {
         while true {
             runner.runActions()
+            if !peers.directory.changedCounts.isEmpty { runner.recorder.recordDroppedCounts() }
             if state.commit() { takeStateEvents() }
             guard !leadership.isRetired, let number = state.takeRecorded() else { return }
             absorb(.recorded(upTo: number))
         }
+    }
+
+    /// Call it when the acceptor may have taken another list of keys.
+    func recordKeys() {
+        guard state.isDurable, keys.recordChanges() else { return }
+        state.commit()
     }
 
     /// Does what has waited for the store. Call it after all actions of a turn.

@@ -107,6 +107,13 @@ final class Restorer: Part {
         case .mayHaveRun: replay(.mayHaveRun(session, first: try entry.number(), count: try entry.number()))
         case .suspended: replay(.suspended(session, upTo: try entry.number()))
         case .knowsAllWorkers: state.knowsAllWorkers = try entry.number() != 0
+        case .droppedResults:
+            let count = Int(clamping: try entry.number())
+            peers.directory.restoreDropped(count, of: try entry.text())
+        case .keyAdmitted:
+            let isAdmitted = try entry.number() != 0
+            let key = try entry.text()
+            state.keys[key] = isAdmitted
         case .watermark: absorb(.sequencesSkipped(try owner(session).handle, upTo: try entry.number()))
         case .clientLeft: sessions.replayLeaving(of: try owner(session))
         case .clientReturned: sessions.replayReturn(of: try owner(session))

@@ -62,17 +62,6 @@ final class BatchReaders: Part {
             if tasks[task].result.contains(.ended) { batches.retainIfDone(task, of: client) }
             batches.listRestored(task, of: client)
         }
-        countGaps(of: client)
-    }
-
-    /// The store does not say why a task is gone. A detached session without graphs keeps all its tasks until
-    /// their results are dropped, so the gaps in its sequence numbers are such results.
-    private func countGaps(of client: ClientPeer) {
-        guard client.batch?.kind == .detached, !client.membership.hasInnerValues,
-            let submitted = core.snapshot(of: client.handle)?.watermark
-        else { return }
-        let kept = core.tasks(of: client.handle).filter { !core.isReleased($0) }
-        peers.directory.noteDropped(Int(clamping: submitted) - kept.count, of: client)
     }
 
     /// The task of a batch to which this one is attached, if both are still there.

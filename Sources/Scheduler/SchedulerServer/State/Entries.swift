@@ -63,6 +63,11 @@ enum EntryKind: UInt8 {
     /// u64 1 or 0, with the session 0: whether the stored workers can name all tasks that have begun without
     /// a `mayHaveRun`. `restarted` means 0, because an older release writes none of this.
     case knowsAllWorkers = 132
+    /// u64 count, text of a batch, with the session 0: so many of the batch's results have been dropped.
+    case droppedResults = 140
+    /// u64 1 or 0, text of a role's number and a public key, with the session 0: whether the leader
+    /// admits this key.
+    case keyAdmitted = 141
 
     /// A reader may skip kinds from this number on if it does not know them.
     static let firstOptional: UInt8 = 128
@@ -112,6 +117,14 @@ final class CommitWriter {
         write(kind, session) {
             bytes.uint64(first)
             if let second { bytes.uint64(second) }
+        }
+    }
+
+    /// Writes an entry that gives a name a number.
+    func write(_ kind: EntryKind, _ number: UInt64, of name: String) {
+        write(kind) {
+            bytes.uint64(number)
+            text(name)
         }
     }
 

@@ -15,6 +15,8 @@ final class StateLog {
     var workers: Set<UInt64> = []
     /// Whether only these can have started tasks that the store takes for not begun.
     var knowsAllWorkers = false
+    /// For each key that a leader has admitted, whether the latest leader does.
+    var keys: [String: Bool] = [:]
     private var leftWorkers: [UInt64] = []
     /// The number of the core's last fact, and of the last one that is recorded.
     var lastNumber: UInt64 = 0

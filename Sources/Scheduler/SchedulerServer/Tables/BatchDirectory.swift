@@ -10,6 +10,8 @@ struct BatchDirectory {
     var withJobTasks: Set<SessionHandle> = []
     /// The number of tasks whose results each batch has dropped, without inner values of graphs.
     private(set) var droppedCounts: [String: Int] = [:]
+    /// The batches whose count the store does not have yet.
+    var changedCounts: Set<String> = []
 
     var nameCount: Int { sessions.count }
 
@@ -19,11 +21,30 @@ struct BatchDirectory {
         guard count > 0, let batch = client.batch, !batch.discardsResults, sessions[batch.name] != nil
         else { return }
         droppedCounts[batch.name, default: 0] += count
+        changedCounts.insert(batch.name)
+    }
+
+    mutating func restoreDropped(_ count: Int, of name: String) {
+        droppedCounts[name] = count > 0 ? count : nil
+    }
+
+    /// Call it when a new leader has read the state, which an earlier release may have written without counts.
+    /// - Parameter gaps: how many results each batch has dropped at least.
+    mutating func reviewDropped(atLeast gaps: [String: Int]) {
+        for name in droppedCounts.keys where sessions[name] == nil { forgetDropped(of: name) }
+        for (name, count) in gaps where count > droppedCounts[name, default: 0] {
+            droppedCounts[name] = count
+            changedCounts.insert(name)
+        }
+    }
+
+    private mutating func forgetDropped(of name: String) {
+        if droppedCounts.removeValue(forKey: name) != nil { changedCounts.insert(name) }
     }
 
     /// The client has been removed for good. If it was the last of its batch, the name begins anew.
     mutating func noteEnd(of client: ClientPeer) {
-        if let name = client.batch?.name, sessions[name] == nil { droppedCounts[name] = nil }
+        if let name = client.batch?.name, sessions[name] == nil { forgetDropped(of: name) }
     }
 
     /// Call `remove` before the client's `batch` or `hasLeft` changes, and this afterwards.

@@ -21,6 +21,8 @@ package final class Acceptor {
     var actions: [SessionAction] = []
     var tally = AcceptorCounters()
     package internal(set) var reception = Reception()
+    /// How often the list of keys has been replaced.
+    package internal(set) var keyListChanges = 0
 
     private var poller: Poller
     private let reserve = DescriptorReserve()
