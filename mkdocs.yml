@@ -146,7 +146,6 @@ nav:
       - api/integrations.md
       - api/errors.md
       - api/swift.md
-      - api/parity.md
   - Reference:
       - reference/commands.md
       - reference/limits.md
@@ -176,5 +175,4 @@ nav:
 # The three pages under "More" list these, which Tests/Tidy/test_contents.py checks.
 not_in_nav: |
   /graphs/
-  /performance/
   /internals/

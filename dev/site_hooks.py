@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 DOCC = Path(__file__).resolve().parents[1] / ".build/Isthmus.doccarchive"
 DOCC_LINK = '<p><a href="../swift/documentation/isthmusembedded/"><b>Open the Swift API reference</b></a></p>'
 #: Most who search are users, so these pages count less than the guides and the reference.
-BACKGROUND, BACKGROUND_BOOST = ("internals/", "performance/"), 0.2
+BACKGROUND, BACKGROUND_BOOST = "internals/", 0.2
 
 
 def on_page_markdown(markdown: str, *, page: Page, **_: object) -> str:

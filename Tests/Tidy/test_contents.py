@@ -13,7 +13,7 @@ PARTS = {
     "api/index.md": ["api"],
     "graphs/index.md": ["graphs"],
     "internals/index.md": ["internals"],
-    "performance.md": ["performance"],
+    "../benchmarks/README.md": ["../benchmarks/reports"],
 }
 
 

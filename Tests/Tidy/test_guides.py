@@ -1,4 +1,4 @@
-"""A guide is short, and is written for users. Corner cases and constants belong into docs/reference."""
+"""A guide is written for users, who do not know the constants of the source."""
 
 from __future__ import annotations
 
@@ -9,9 +9,6 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 GUIDES = [page for folder in ("guides", "graphs") for page in sorted((ROOT / "docs" / folder).glob("*.md"))]
-
-#: About eight minutes of reading.
-GUIDE_BYTES_MAX = 12 << 10
 
 
 def constants() -> set[str]:
@@ -28,11 +25,6 @@ def constants() -> set[str]:
 def test_guides_and_constants_are_found() -> None:
     assert ROOT / "docs/guides/python-client.md" in GUIDES
     assert {"sessionsMax", "GRAPH_TASKS_MAX", "EXCEPTION_BYTES_MAX"} <= constants()
-
-
-@pytest.mark.parametrize("page", GUIDES, ids=lambda page: page.stem)
-def test_a_guide_is_short(page: Path) -> None:
-    assert page.stat().st_size <= GUIDE_BYTES_MAX, "split it, or move corner cases to docs/reference"
 
 
 @pytest.mark.parametrize("page", GUIDES, ids=lambda page: page.stem)

@@ -1,4 +1,4 @@
-"""Both clients have the same features, unless docs/api/parity.md gives a reason."""
+"""Both clients have the same features, unless dev/parity/README.md gives a reason."""
 
 from __future__ import annotations
 

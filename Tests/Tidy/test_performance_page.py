@@ -77,10 +77,11 @@ def test_the_chart_draws_a_loss_as_long_as_the_same_gain():
     assert loss[2] == pytest.approx(gain[2], rel=0.03)
 
 
-def test_a_measurement_redraws_the_chart(root):
+def test_a_measurement_reaches_the_chart_and_the_readme(root):
     program = REPORTS.replace("'chain'", "'submit each, gather all'")
     assert measure([part(root, "tasks", program)], root) == []
     assert ">2,500x<" in (root / pages.CHART).read_text()
+    assert re.search(r"12,345 steps/s .* 5 \(2,500x\)", (root / pages.README).read_text())
 
 
 def test_a_part_updates_only_itself(root):
@@ -90,7 +91,6 @@ def test_a_part_updates_only_itself(root):
     assert after.pop("tasks").rows == [Row("chain", 12345, "steps/s", "Ray", 5)]
     assert after == {name: result for name, result in before.items() if name != "tasks"}
     assert "| chain | 12,345 steps/s | 5 (2,500x) |" in (root / TASKS).read_text()
-    assert re.search(r"12,345 steps/s .* 5 \(2,500x\)", (root / pages.README).read_text())
 
 
 def test_failing_parts_lose_neither_their_earlier_rows_nor_the_other_parts(root):
@@ -184,7 +184,7 @@ def test_each_ratio_on_a_page_agrees_with_the_figures_beside_it() -> None:
 def test_the_record_decides_where_a_case_stands_in_the_summary(rate: int, verdict: str) -> None:
     results = record.read(ROOT)
     results["tasks"].rows = [Row("submit each, gather all", rate, "tasks/s", "Ray", 100)]
-    above, found, _ = pages.contents(ROOT, results)[pages.SUMMARY].partition(f"tasks.md) | {rate} tasks/s")
+    above, found, _ = pages.contents(ROOT, results)[pages.SUMMARY].partition(f"empty tasks | {rate} tasks/s")
     assert found
     assert re.findall(r"\*\*(\w+)\*\*", above)[-1] == verdict
 

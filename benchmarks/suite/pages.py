@@ -12,45 +12,25 @@ from .record import Record, Result
 from .summary import summary
 from .tables import table
 
-SUMMARY, FOLDER, README = "docs/performance.md", "docs/performance", "README.md"
+SUMMARY, FOLDER, README = "docs/performance.md", "benchmarks/reports", "README.md"
 CHART = "docs/images/speed.svg"
 
 #: A line of the README: its title there, and the part, the row and the peers that it shows.
 Headline = tuple[str, str, str, tuple[str, ...]]
-_ENGINES = ("ProcessPoolExecutor", "Ray", "Dask", "Dask with TLS")
+_POOL = ("ProcessPoolExecutor",)
 _FASTAPI = ("FastAPI, bare socket",)
 _SHUFFLE = "shuffle of 2 GB over 4 workers"
-#: The README's tables.
+#: The README's tables. Each row compares like with like, and the rows that Isthmus loses stay.
 HEADLINES: list[list[Headline]] = [
-    [
-        ("empty tasks, one future each", "tasks", "submit each, gather all", _ENGINES),
-        ("tasks of 10 ms, one future each", "overhead", "tasks of 10 ms, `submit`: rate", _ENGINES),
-        ("their overhead", "overhead", "tasks of 10 ms, `submit`: overhead", _ENGINES),
-        ("a chain of empty tasks", "tasks", "chain", _ENGINES),
-        ("round trip of one task, median", "tasks", "round trip of a task, p50", _ENGINES),
-        ("shuffle of 2 GB in shared memory", "transfers", f"{_SHUFFLE}, one machine", _ENGINES),
-        ("the same over TCP, encrypted", "transfers", f"{_SHUFFLE}, TCP", _ENGINES),
-    ],
     [
         ("Swift calls Python, many calls at once", "swift_calls", "many calls at once", _FASTAPI),
         ("Swift calls Python, one task at a time", "swift_calls", "one call at a time", _FASTAPI),
-        ("a model behind HTTP, 4 callers", "serving", "six layers, 4 callers: rate", ("mosec",)),
         ("a model behind HTTP, 32 callers", "serving", "six layers, 32 callers: rate", ("mosec",)),
-        ("a call of an actor, pipelined", "actors", "calls of an actor, pipelined", ("Ray",)),
-        ("a queue, in batches", "broker", "messages, in batches of 1,000 on both sides", ("Redis Streams",)),
-        (
-            "a repeated read of the cache, from the client's own copy",
-            "cache",
-            "repeated `get` of one key, strong",
-            ("Redis",),
-        ),
-        ("PageRank, 10 million edges", "graph_kernels", "`pagerank`, 10,000,000 edges", ("igraph",)),
-        (
-            "a tile of a map, 20 million points",
-            "viz_tiles",
-            "deep tile of 20 million points",
-            ("datashader",),
-        ),
+        ("empty Python tasks", "tasks", "submit each, gather all", ("Ray",)),
+        ("Python tasks of 10 ms", "overhead", "tasks of 10 ms, `submit`: rate", _POOL),
+        ("from the start of a program to its first result", "tasks", "start to first result", _POOL),
+        ("an array of 1 GB as an argument", "transfers", "a 1 GB array as an argument", ("Ray",)),
+        ("an encrypted shuffle of 2 GB over TCP", "transfers", f"{_SHUFFLE}, TCP", ("Dask with TLS",)),
     ],
 ]
 
@@ -65,11 +45,10 @@ def contents(root: Path, record: Record) -> dict[str, str]:
     """What each file should contain. The text outside the marks is taken from the file."""
     names = [SUMMARY, README, *sorted(f"{FOLDER}/{page.name}" for page in (root / FOLDER).glob("*.md"))]
     texts = {name: (root / name).read_text(encoding="utf-8") for name in names}
-    links = {}
     for part in PARTS:
         text = _section(part.name, record[part.name]) if part.name in record else "Not measured yet."
-        links[part.name] = _fill(texts, part.name, text).removeprefix("docs/")
-    _fill(texts, "summary", summary(record, links))
+        _fill(texts, part.name, text)
+    _fill(texts, "summary", summary(record))
     headlines = [[row for line in lines for row in headline(line, record)] for lines in HEADLINES]
     _fill(texts, "headlines", "\n\n".join(map(table, filter(None, headlines))))
     return texts | {CHART: chart(record)}
@@ -90,8 +69,8 @@ def _section(name: str, result: Result) -> str:
     return f"{table(result.rows)}\n\n*{source}*{warning}"
 
 
-def _fill(texts: dict[str, str], name: str, new: str) -> str:
-    """Put a text between the two marks of this name. Returns the file that has them."""
+def _fill(texts: dict[str, str], name: str, new: str) -> None:
+    """Put a text between the two marks of this name."""
     begin, end = f"<!-- {name}: begin -->", f"<!-- {name}: end -->"
     for file, text in texts.items():
         before, _, rest = text.partition(begin)
@@ -99,7 +78,7 @@ def _fill(texts: dict[str, str], name: str, new: str) -> str:
         if found:
             # Without the empty lines, Markdown would take the marks for rows of the table.
             texts[file] = f"{before}{begin}\n\n{new}\n\n{end}{after}"
-            return file
+            return
     raise SystemExit(
         f"Neither {README}, {SUMMARY} nor {FOLDER}/ has a place: add the lines {begin} and {end}"
     )

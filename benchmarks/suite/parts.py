@@ -1,4 +1,4 @@
-"""The parts of the suite. Each has a table on a page in docs/performance, between marks with its name."""
+"""The parts of the suite. Each has a table on a page in benchmarks/reports, between marks with its name."""
 
 from __future__ import annotations
 

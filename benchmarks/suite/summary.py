@@ -14,14 +14,11 @@ CASES = {
     ("tasks", "submit each, gather all", "Ray"): "empty tasks: they travel in bundles",
     ("swift_calls", "many calls at once", "FastAPI, bare socket"): "many calls from Swift: bundles, no HTTP",
     ("actors", "calls of an actor, one at a time", "Ray's compiled graph"): (
-        "a lone call of an actor: it goes straight to its process"
+        "a single actor call: it goes straight to its process"
     ),
     ("swift_calls", "a call on a handle", "FastAPI, bare socket"): "a call on a handle: the same, from Swift",
     ("transfers", "shuffle of 2 GB over 4 workers, one machine", "Dask"): (
         "a shuffle on one machine: workers share memory"
-    ),
-    ("cache", "repeated `get` of one key, strong", "Redis"): (
-        "a repeated read of the cache: it reads the client's own copy"
     ),
     ("overhead", "tasks of 1 ms, `submit`: rate", _POOL): "tasks of 1 ms: each wake-up of a thread counts",
     ("overhead", "tasks of 10 ms, `submit`: rate", _POOL): "tasks of 10 ms: their own work takes the time",
@@ -31,7 +28,7 @@ CASES = {
     ("transfers", "a 1 GB array as an argument", "Ray"): "an argument of 1 GB: new pages; Ray reuses its own",
     ("transfers", "shuffle of 2 GB over 4 workers, TCP", "Dask"): "a shuffle over TCP: only Isthmus encrypts",
     ("swift_calls", "one call at a time", "FastAPI, bare socket"): (
-        "a lone task from Swift: it passes the scheduler and the worker"
+        "a single task from Swift: it passes the scheduler and the worker"
     ),
     ("ml", "six layers of 512, batches of 64 rows", "bare processes"): (
         "inference with a tiny model: each batch is a call, on the model's own cores"
@@ -47,14 +44,14 @@ def verdict(ratio: float) -> str:
     return "Faster" if ratio > EQUAL_MAX else "Slower" if ratio < EQUAL_MIN else "Equal"
 
 
-def summary(record: Record, links: dict[str, str]) -> str:
-    """One table of the cases that have been measured. Each links to the page of its part."""
+def summary(record: Record) -> str:
+    """One table of the cases that have been measured."""
     rows = {(part, row.what, row.peer): row for part, result in record.items() for row in result.rows}
     groups: dict[str, list[list[str]]] = {"Faster": [], "Equal": [], "Slower": []}
     for key, text in CASES.items():
         if (row := rows.get(key)) and row.ratio:
             (title, why), (ours, theirs) = text.split(": "), figures(row)
-            cells = [f"[{title}]({links[key[0]]})", ours, f"{row.peer}: {theirs}", why]
+            cells = [title, ours, f"{row.peer}: {theirs}", why]
             groups[verdict(row.ratio)].append(cells)
     body = [line for name, lines in groups.items() if lines for line in [[f"**{name}**", "", "", ""], *lines]]
-    return markdown(["", "Isthmus", "beside", "why"], body)
+    return markdown(["", "Isthmus", "compared with", "why"], body)

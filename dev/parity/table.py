@@ -1,4 +1,4 @@
-"""Generates docs/api/parity.md from `rows.py`, and checks that it is complete.
+"""Generates dev/parity/README.md from `rows.py`, and checks that it is complete.
 
 Run it as `python dev/parity/table.py`.
 """
@@ -19,7 +19,7 @@ from rows import ROWS
 if TYPE_CHECKING:
     from row import Row
 
-PAGE = ROOT / "docs" / "api" / "parity.md"
+PAGE = ROOT / "dev" / "parity" / "README.md"
 
 _OPENING = (
     "# Python and Swift names\n\n"
@@ -61,7 +61,7 @@ def problems() -> list[str]:
 
 
 def page() -> str:
-    """The content of docs/api/parity.md."""
+    """The content of dev/parity/README.md."""
     lines = [_OPENING]
     for heading, rows in ROWS.items():
         lines += [f"## {heading}", "", "| feature | Python | Swift | note |", "|---|---|---|---|"]
