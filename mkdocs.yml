@@ -80,6 +80,7 @@ validation:
 nav:
   - Contents: index.md
   - Start:
+      - alternatives.md
       - install.md
       - quickstart.md
       - upgrading.md

@@ -27,7 +27,7 @@ final class KeyHistory: Part {
             metadata: ["keys": "\(names.joined(separator: ", "))"])
     }
 
-    /// Writes how the admitted keys differ from the stored ones. Returns false if there was nothing to compare.
+    /// Writes how the admitted keys differ from the stored ones. Returns false if nothing was compared.
     func recordChanges() -> Bool {
         guard recordedChanges != acceptor.keyListChanges else { return false }
         recordedChanges = acceptor.keyListChanges

@@ -28,7 +28,7 @@ struct BatchDirectory {
         droppedCounts[name] = count > 0 ? count : nil
     }
 
-    /// Call it when a new leader has read the state, which an earlier release may have written without counts.
+    /// Call it when a new leader has read the state. An earlier release has written no counts.
     /// - Parameter gaps: how many results each batch has dropped at least.
     mutating func reviewDropped(atLeast gaps: [String: Int]) {
         for name in droppedCounts.keys where sessions[name] == nil { forgetDropped(of: name) }
