@@ -15,7 +15,9 @@ REFERENCE = ROOT / "docs/api/options.md"
 (SWIFT_OPTIONS,) = (ROOT / "Sources/Libraries/Isthmus").rglob("TaskOptions.swift")
 RESOURCE = "resource.NAME"
 #: These are in docs/internals/shared-executors.md, and no user gives them as options.
-OF_ACTORS = {"actor", "actor_about", "actor_call", "actor_unordered", "actor_yields", "restarts"}
+OF_ACTORS = {"actor", "restarts"} | {
+    f"actor_{one}" for one in ("about", "call", "code", "unordered", "yields")
+}
 
 
 def declared() -> set[str]:

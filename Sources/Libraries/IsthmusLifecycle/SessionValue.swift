@@ -9,10 +9,14 @@ public import ServiceLifecycle
 ///
 /// It is made on first use. To make it in advance, list it in the server's services, after its
 /// `IsthmusService`.
+///
+/// A pool that the closure makes again starts with the version and the size that `replace` and `resize` have
+/// given its predecessor. If the closure throws, the actors and pools that it has made are killed.
 public final class SessionValue<Value: Sendable>: Sendable {
     private let service: IsthmusService
     private let make: @Sendable (Client) async throws -> Value
     private let current = ClientMutex<(session: UInt64, promise: Promise<Value>)?>(nil)
+    private let pools = KeptPools()
 
     init(of service: IsthmusService, _ make: @escaping @Sendable (Client) async throws -> Value) {
         (self.service, self.make) = (service, make)
@@ -41,8 +45,8 @@ public final class SessionValue<Value: Sendable>: Sendable {
             let (promise, replaced) = (Promise<Value>(), current?.promise)
             current = (session, promise)
             // It belongs to no request, so it has neither the cancellation nor the trace of the first one.
-            Task.detached { [make] in
-                do { promise.resolve(.success(try await make(client))) } catch {
+            Task.detached { [make, pools] in
+                do { promise.resolve(.success(try await pools.make(with: client, make))) } catch {
                     client.log(error, ofStart: "a value of perSession cannot be made")
                     promise.resolve(.failure(error))
                 }

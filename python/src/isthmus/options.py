@@ -79,6 +79,8 @@ class ActorRole(NamedTuple):
     is_stream: bool = False
     #: Whether the actor lets calls pass those that wait for their arguments.
     is_unordered: bool = False
+    #: The restart of executors whose code the actor keeps, in fresh executors. None for the latest.
+    code: int | None = None
 
     def fields(self) -> dict[str, FieldValue]:
         """The fields for the protocol."""
@@ -91,6 +93,7 @@ class ActorRole(NamedTuple):
             "concurrency": self.concurrency,
             # An older scheduler refuses it by name.
             **({"actor_unordered": True} if self.is_unordered else {}),
+            **({} if self.code is None else {"actor_code": self.code}),
         }
 
 

@@ -169,7 +169,7 @@ def test_a_call_that_crashes_its_member_spares_the_other(client):
 
 def test_a_version_that_crashes_in_its_constructor_is_given_up(client):
     with client.actor_pool(Model, size=1, restarts=math.inf) as pool:
-        with pytest.raises(isthmus.ExecutorCrashed, match="never ready"):
+        with pytest.raises(isthmus.ExecutorCrashed, match="times in its constructor"):
             pool.replace(Model, 0)
         assert pool.submit("about").result(WAIT)[0] == 1
 

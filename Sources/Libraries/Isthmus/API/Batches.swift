@@ -102,7 +102,13 @@ extension Client {
     ///     client has released its task or has closed. The batch then only has the tasks that have not ended.
     /// - Throws: what `detached(name:)` throws.
     public func detached(name: String? = nil, discardResults: Bool) async throws -> Client {
+        try await detached(name: name, discardResults: discardResults, code: nil)
+    }
+
+    /// - Parameter code: in place of this client's present code.
+    func detached(name: String?, discardResults: Bool, code: ShippedCode?) async throws -> Client {
         var settings = settings
+        if let code { settings.shipment = settings.shipment.forNewSession(files: code.files) }
         settings.discardsResults = discardResults
         settings.name = try Self.checked(name ?? "batch-\(SessionID(randomUInt64()))")
         settings.purpose = .detached

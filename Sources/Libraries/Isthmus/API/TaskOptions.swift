@@ -50,6 +50,8 @@ public struct TaskOptions: Hashable, Sendable {
     var isProbe = false
     /// For an actor: whether a call that waits for a value holds up the later ones.
     var keepsOrder = true
+    /// For an actor that keeps its code through restarts: the `ShippedCode.restart` of that code.
+    var actorCode: Int?
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(
@@ -132,6 +134,8 @@ public struct TaskOptions: Hashable, Sendable {
             fields.append(Field("actor_about", .string(about), matters: true))
             if isOfInterpreter { fields.append(Field("actor_yields", .flag(true), matters: true)) }
             if !keepsOrder { fields.append(Field("actor_unordered", .flag(true), matters: true)) }
+            // A scheduler of an earlier release ignores it, and gives the actor the client's latest code.
+            if let actorCode { fields.append(Field("actor_code", .unsigned(UInt64(actorCode)))) }
         case .call(let actor): fields.append(Field("actor_call", .string(actor), matters: true))
         case nil: break
         }

@@ -99,7 +99,7 @@ struct ReceivedOutcome: Sendable {
     func failure(of entry: TaskEntry, detail: String? = nil) -> TaskFailure {
         let ran = head.worker.rawValue != 0
         return TaskFailure(
-            task: task, function: entry.function.description,
+            task: task, function: entry.shownFunction,
             attempt: Int(head.attempt.number), worker: ran ? head.worker.description : "",
             detail: Remedies.inSwift(detail ?? self.detail), output: text(.standardError).lastLines(20))
     }

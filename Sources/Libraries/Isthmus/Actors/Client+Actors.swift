@@ -44,14 +44,19 @@ extension Client {
         return row == .null ? nil : try ActorStatus(row, client: self)
     }
 
+    /// - Parameter code: what the actor starts with each time, in a fresh executor. Nil: the client's latest.
     func createActor(
-        _ constructor: TaskFunction, _ call: EncodedCall, _ options: ActorOptions
+        _ constructor: TaskFunction, _ call: EncodedCall, _ options: ActorOptions, code: ShippedCode? = nil
     ) async throws -> RemoteActor {
         let about = try ActorAbout(constructor, repeatsCalls: options.repeatsCalls)
-        let ofHost = try options.ofHost(about, in: lease.session)
+        var ofHost = try options.ofHost(about, in: lease.session)
+        ofHost.actorCode = code?.restart
         guard options.outlivesClient, !lease.session.isDetached else {
             let host = try await lease.submitHost(constructor, call, ofHost)
-            return RemoteActor(id: host.entry.id.description, about: about, boundClient: self, host: host)
+            let actor = RemoteActor(
+                id: host.entry.id.description, about: about, boundClient: self, host: host)
+            if !options.outlivesClient { SessionValueAttempt.current?.add(actor) }
+            return actor
         }
         guard call.dependencies.isEmpty else {
             throw IsthmusError.argumentNotEncodable(
@@ -60,7 +65,8 @@ extension Client {
                     + "constructor: await its value and pass that")
         }
         // The batch keeps no results, so it goes away with the actor.
-        let keeper = try await detached(discardResults: true)
+        let keeper = try await detached(name: nil, discardResults: true, code: code)
+        ofHost.actorCode = code.map { _ in 0 }
         do {
             let id = try await keeper.lease.submitHost(constructor, call, ofHost).entry.id
             await keeper.close()

@@ -44,11 +44,12 @@ struct LivingActor<Instance: Actor>: HostedActor {
     func call(_ arguments: CallArguments, entered: @Sendable () -> Void) async throws -> NeutralValue {
         let name = arguments.positional.first?.string ?? ""
         guard let method = registration.methods[name] else {
-            // The probe of a pool.
-            if arguments.positional == [.string("")] { return .null }
-            let offered = registration.methods.keys.sorted().joined(separator: ", ")
-            throw MethodNotFound(
-                description: "the actor \(registration.name) has no method \"\(name)\"; it has: \(offered)")
+            guard arguments.positional.first == .string("") else { throw notFound(name) }
+            // The probe of a pool, with the methods that it needs.
+            let missing = arguments.positional.dropFirst().compactMap(\.string)
+                .first { registration.methods[$0] == nil }
+            return missing.map { .map([NeutralPair(.string("missing"), .string("\(notFound($0))"))]) }
+                ?? .null
         }
         let value: NeutralValue
         do {
@@ -62,6 +63,12 @@ struct LivingActor<Instance: Actor>: HostedActor {
         }
         try await checkpoints?.callEnded()
         return value
+    }
+
+    private func notFound(_ name: String) -> MethodNotFound {
+        let offered = registration.methods.keys.sorted().joined(separator: ", ")
+        return MethodNotFound(
+            description: "the actor \(registration.name) has no method \"\(name)\"; it has: \(offered)")
     }
 
     func end() async throws { try await checkpoints?.saveChanges() }

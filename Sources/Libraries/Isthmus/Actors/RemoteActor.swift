@@ -55,12 +55,17 @@ public struct RemoteActor: Sendable {
     /// - Parameters:
     ///   - encoder: has the name of the method, and its positional arguments.
     ///   - areLists: whether the arguments for a batched method are lists already.
+    ///   - listsAreColumns: whether each of these is known to have one element for each input.
     nonisolated(nonsending) func submit(
         _ submission: MethodSubmission, _ options: TaskOptions, _ encoder: inout CallEncoder,
-        _ keywords: [String: any Encodable & Sendable], areLists: Bool
+        _ keywords: [String: any Encodable & Sendable], areLists: Bool, listsAreColumns: Bool = false
     ) async throws -> TaskHandle {
         if case .whole(let pool)? = pool {
-            let kind = try pool.members.dispatcher.kind(of: submission.method, options)
+            var kind = try pool.members.dispatcher.kind(of: submission.method, options)
+            if areLists, !listsAreColumns, kind.batchSize != nil, try encoder.listCount(keywords) > 1 {
+                // One of the lists may be a setting, such as the labels to choose from.
+                kind = CallKind(kind.method, kind.options, kind.call, batchSize: nil)
+            }
             let arguments = try encoder.finish(keywords, for: kind, areLists: areLists)
             return try await pool.members.dispatcher.submit(kind, arguments)
         }

@@ -11,6 +11,13 @@ extension Limits {
     static let shippedVariableBytesMax = 128 << 10
 }
 
+/// The files of a session at one time.
+struct ShippedCode: Sendable {
+    /// The number of the restart that has sent them; 0 for those with which the session has begun.
+    let restart: Int
+    let files: [String: CodeFiles.File]
+}
+
 /// The code, environment and restarts of one session, and the setups that bring them to Python executors.
 /// `isthmus_bridge.runtime.shipping.sessions.set_up` describes their arguments.
 final class Shipment: Sendable {
@@ -81,12 +88,13 @@ final class Shipment: Sendable {
     }
 
     /// The present state, so that a detached client has what its parent has now.
-    func forNewSession() -> Shipment {
+    /// - Parameter files: in place of the present ones.
+    func forNewSession(files: [String: CodeFiles.File]? = nil) -> Shipment {
         let old = state.withLock { $0 }
         let hasFolder = !old.files.isEmpty || sources.hasWorkingDirectory
         let own = old.restarts > 0 || hasFolder ? [[old.session, UInt64(old.restarts)]] : []
         return Shipment(
-            sources, environment, maxTasks, State(files: old.files, inherited: old.inherited + own),
+            sources, environment, maxTasks, State(files: files ?? old.files, inherited: old.inherited + own),
             packages: packages)
     }
 
@@ -99,6 +107,8 @@ final class Shipment: Sendable {
         }
         return try firstSetup(now, withFiles: true)
     }
+
+    var code: ShippedCode { state.withLock { ShippedCode(restart: $0.restarts, files: $0.files) } }
 
     var hasCode: Bool {
         packages != nil || sources.hasWorkingDirectory || state.withLock { !$0.files.isEmpty }

@@ -17,7 +17,7 @@ extension Client {
     ) async throws -> ActorPool {
         var encoder = CallEncoder(constructor)
         for argument in repeat each arguments { try encoder.append(argument) }
-        let version = PoolVersion(constructor: constructor, call: try encoder.finish(keywords: keywords))
+        let version = PoolVersion(constructor, try encoder.finish(keywords: keywords), settings.shipment.code)
         return ActorPool(try await PoolMembership(self, version, size: size, options, serving: nil))
     }
 
@@ -33,7 +33,7 @@ extension Client {
     ) async throws -> ActorPool {
         var encoder = CallEncoder(constructor)
         for argument in repeat each arguments { try encoder.append(argument) }
-        let version = PoolVersion(constructor: constructor, call: try encoder.finish(keywords: keywords))
+        let version = PoolVersion(constructor, try encoder.finish(keywords: keywords), settings.shipment.code)
         return ActorPool(try await PoolMembership(self, version, size: size, options, serving: serving))
     }
 }
@@ -50,6 +50,8 @@ public struct ActorPool: Sendable {
         public let waitingCalls: Int
         /// The calls that actors have.
         public let runningCalls: Int
+        /// One sentence for each actor that is not ready, with the reason.
+        public let problems: [String]
     }
 
     let members: PoolMembership
@@ -65,8 +67,9 @@ public struct ActorPool: Sendable {
     public var leastBusy: RemoteActor { dispatcher.leastBusyHandle }
 
     /// A handle whose calls go through the queue, for a generated type around it:
-    /// `Shop.Model(pool.anyActor).predict(row)`. Such a type passes lists to a batched method. The pool joins
-    /// them with those of other callers, and returns a list.
+    /// `Shop.Model(pool.anyActor).predict(row)`. Such a type passes lists to a batched method. If a call has
+    /// one list, the pool joins it with those of other callers. A call with several lists runs alone, because
+    /// one of them may be a setting.
     ///
     /// Closing or killing it ends the pool. It cannot be sent to a task.
     public var anyActor: RemoteActor {
@@ -77,6 +80,13 @@ public struct ActorPool: Sendable {
 
     /// What this client knows of the pool now.
     public var status: Status { dispatcher.state.withLock { $0.queue.status } }
+
+    /// Throws unless an actor is ready, with the reasons. It asks nobody, so it suits a health check.
+    public func checkHealth() throws {
+        let status = status
+        guard status.ready == 0 else { return }
+        throw members.refusal("No actor of the pool is ready: \(status.problems.joined(separator: "; "))")
+    }
 
     /// Calls a method of one of the actors; see `RemoteActor.call`.
     ///
@@ -125,7 +135,8 @@ public struct ActorPool: Sendable {
 
     /// Waits until the constructors of all actors have run, also those that are restarting.
     ///
-    /// - Throws: the error of a constructor, or why an actor has ended; `CancellationError`.
+    /// - Throws: the error of a constructor, also of one that keeps failing at restarts; why an actor has
+    ///   ended; `IsthmusError.invalidOptions` if `batching` names an unknown method; `CancellationError`.
     public func ready() async throws { try await members.ready() }
 
     /// Adds actors and waits until they are ready, or removes some as `replace` does. Actors that have ended
@@ -138,6 +149,7 @@ public struct ActorPool: Sendable {
     /// when the calls of the former ones have ended. One that has a stream ends after it.
     ///
     /// If `pythonModules` or the `workingDirectory` have changed, this first calls `Client.restartExecutors`.
+    /// The present actors keep their own files, also when they restart.
     ///
     /// - Throws: the error of a constructor; `IsthmusError.refused` if the present actors hold the resources
     ///   that the new ones need; what `Client.actor` throws. The present actors then stay.
@@ -147,14 +159,14 @@ public struct ActorPool: Sendable {
     ) async throws {
         var encoder = CallEncoder(constructor)
         for argument in repeat each arguments { try encoder.append(argument) }
-        let call = try encoder.finish(keywords: keywords)
-        try await members.replace(with: PoolVersion(constructor: constructor, call: call))
+        try await members.replace(with: constructor, try encoder.finish(keywords: keywords))
     }
 
     /// Ends all actors at once; see `RemoteActor.kill`.
     public func kill() async throws { try await members.kill() }
 
-    /// Stops the streams, waits for the other calls that were made so far, then ends the actors.
+    /// Stops the streams, waits for the other calls that were made so far, then ends the actors. An actor
+    /// whose constructor keeps failing is given up, and the calls that need it fail with that error.
     public func close() async throws { try await members.close() }
 }
 

@@ -273,25 +273,6 @@ final class PoolDispatcher: Sendable {
         }
     }
 
-    /// Asks an actor for nothing. The answer shows that its constructor has run, and that it is free.
-    func probe(_ replica: Replica) {
-        guard !replica.isProbed, replica.end == nil else { return }
-        do throws(IsthmusError) {
-            var options = try replica.actor.submission(of: "", TaskOptions()).options
-            (options.name, options.isProbe) = ("\(replica.actor.type) (probe)", true)
-            let call = try CheckedCall(replica.actor.about.dispatcher, options)
-            let arguments = try EncodedCall(
-                .array([.string("")]), NeutralDependencies(), for: call.function.kind)
-            let (entry, _) = try session.post(forPool: call, arguments.encoding, after: [], []) {
-                [weak self] entry, end in self?.probeEnded(entry, end, of: replica)
-            }
-            replica.health = .probed
-            session.watchDirectAnswer(to: entry.id)
-        } catch {
-            replica.health = .ended(error)
-        }
-    }
-
     func finish(_ call: PooledCall, _ end: TaskEnd, _ state: inout State, _ effects: inout Effects) {
         guard !call.isOver else { return }
         state.queue.remove(call)

@@ -118,48 +118,6 @@ extension PoolDispatcher {
         state.queue.prepend(calls)
         return true
     }
-
-    /// Learns from the end of a task whether its actor can take the next one.
-    func examine(
-        _ replica: Replica, after end: TaskEnd, of entry: TaskEntry, _ state: inout State,
-        _ effects: inout Effects, _ now: Instant
-    ) {
-        effects.change = state.change.take()
-        guard let outcome = end.outcome else {
-            if case .failed(let error) = end, session.hasLost(entry.id) { replica.health = .ended(error) }
-            return
-        }
-        if outcome.firstCause == replica.actor.id {
-            if case .dependencyFailed(_, let cause)? = outcome.error(of: entry) {
-                replica.health = .ended(cause)
-            }
-            return
-        }
-        switch outcome.head.status {
-        case .value, .exception:
-            guard outcome.head.reason != .dependencyFailed else { return }
-            (replica.lastEnd, replica.lastWait) = (now, .microseconds(Int64(outcome.head.waitedMicroseconds)))
-        // The actor may be restarting, or still in the compiled code of that call.
-        case .lost, .timedOut, .cancelled: if outcome.head.attempt.number > 0 { probe(replica) }
-        case .refused: break
-        }
-    }
-
-    func probeEnded(_ entry: TaskEntry, _ end: TaskEnd, of replica: Replica) {
-        session.abandon(entry.id)
-        update { state, effects, now in
-            // An executor of an earlier release answers with an exception, which proves as much.
-            let isAnswer = end.outcome.map { [.value, .exception].contains($0.head.status) } ?? false
-            if replica.isProbed { replica.health = isAnswer ? .ready : .unknown }
-            if case .refused(let failure)? = end.outcome?.error(of: entry),
-                end.outcome?.head.reason != .limitExceeded
-            {
-                replica.health = .ended(.refused(failure))
-            }
-            examine(replica, after: end, of: entry, &state, &effects, now)
-            if replica.isReady { recallStuckTasks(&state, now, mayProbe: false) }
-        }
-    }
 }
 
 extension TaskEnd {
@@ -170,7 +128,7 @@ extension ReceivedOutcome {
     fileprivate var ran: Interval { .microseconds(Int64(head.ranMicroseconds)) }
 
     /// The id of the task that failed first, if this one has failed because of another.
-    fileprivate var firstCause: String? {
+    var firstCause: String? {
         guard head.reason == .dependencyFailed,
             let part = parts.first(where: { $0.kind == .exceptionSummary })
         else { return nil }

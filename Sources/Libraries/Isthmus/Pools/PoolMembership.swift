@@ -1,40 +1,23 @@
 // Creates and ends the actors of a pool.
 
-import CoreMetrics
 import Logging
 import TaskModel
 import Wire
 
 extension Limits {
-    /// How often the restarts of a pool's actors are counted, if the process has a backend for metrics.
-    fileprivate static let poolRestartsInterval = Duration.seconds(1)
     /// After a probe that the scheduler has refused, or that was lost.
     fileprivate static let poolProbePause = Duration.milliseconds(100)
-    /// How often a pool asks the scheduler about an actor that has never been ready.
-    fileprivate static let poolStartInterval = Duration.seconds(1)
-    /// An actor that has restarted so often without ever being ready cannot load.
-    fileprivate static let poolFailedStartsMax = 3
-}
-
-/// What the actors of a pool are made from.
-struct PoolVersion: Sendable {
-    let constructor: TaskFunction
-    let call: EncodedCall
 }
 
 final class PoolMembership: Sendable {
-    private struct State {
-        var version: PoolVersion
-        var size: Int
-        var isOver = false
-    }
-
     private static let closed = IsthmusError.invalidOptions("the pool was closed or killed: make a new one")
 
     let dispatcher: PoolDispatcher
     let options: ActorOptions
     private let client: Client
-    private let state: ClientMutex<State>
+    private let plan: PoolPlan
+    private let label: PoolLabel
+    private let stage = ClientMutex((isClosing: false, isOver: false))
     /// One change of size or version at a time.
     private let turns = PythonTurns()
 
@@ -49,14 +32,22 @@ final class PoolMembership: Sendable {
             throw IsthmusError.invalidOptions(
                 "the queue of a pool ends with this program, so a detached client has no `serving`")
         }
-        (self.client, self.options) = (client, options)
-        state = ClientMutex(State(version: version, size: size))
+        self.client = client
+        self.options = options
+        plan = PoolPlan(version, size: size, options, serving)
+        SessionValueAttempt.current?.add(plan)
+        label = PoolLabel(options.name ?? version.constructor.shortName, in: client.lease.session)
         dispatcher = PoolDispatcher(
-            client.lease, concurrency: options.concurrency, serving: serving,
-            name: options.name ?? version.constructor.shortName)
-        let replicas = try await start(size, of: version, awaitsThem: false)
+            client.lease, concurrency: options.concurrency, serving: serving, name: label.text)
+        let replicas = try await start(plan.size, of: plan.version, awaitsThem: false)
         dispatcher.state.withLock { _ in for replica in replicas { replica.role = .member } }
-        if dispatcher.metrics != nil { countRestarts() }
+    }
+
+    var isClosing: Bool { stage.withLock { $0.isClosing } }
+
+    func refusal(_ detail: String) -> IsthmusError {
+        .refused(
+            TaskFailure(task: "", function: label.text, attempt: 0, worker: "", detail: detail, output: ""))
     }
 
     private static func check(size: Int) throws(IsthmusError) {
@@ -78,16 +69,18 @@ final class PoolMembership: Sendable {
                 if started.count == count { break }
                 var own = options
                 own.name = options.name.map { "\($0)-\(number)" }
-                let actor = try await client.createActor(version.constructor, version.call, own)
-                let replica = Replica(actor, number: number)
+                let actor = try await client.createActor(
+                    version.constructor, version.call, own, code: version.code)
+                let replica = Replica(actor, number: number, version: version)
                 started.append(replica)
                 dispatcher.state.withLock { state in
                     state.queue.replicas.append(replica)
                     if !dispatcher.session.isDetached { dispatcher.probe(replica) }
                 }
+                watch(replica)
             }
             if awaitsThem { try await awaitReady(started, besides: members) }
-            if state.withLock({ $0.isOver }) { throw Self.closed }
+            if stage.withLock({ $0.isOver }) { throw Self.closed }
             return started
         } catch {
             // In a Swift task of its own, because this one may be cancelled.
@@ -97,7 +90,7 @@ final class PoolMembership: Sendable {
     }
 
     func ready() async throws {
-        // An actor without calls may have died unnoticed.
+        // The news of an actor that has just died may still be on its way.
         dispatcher.state.withLock { state in
             for replica in state.queue.members where replica.load == 0 { dispatcher.probe(replica) }
         }
@@ -109,47 +102,31 @@ final class PoolMembership: Sendable {
     ///   - others: it is an error if these keep one from starting.
     private func awaitReady(_ replicas: [Replica]?, besides others: [Replica]) async throws {
         let began = ContinuousClock.now
-        var asksAt = began + Limits.poolStartInterval
+        var restartsAtFirst: [String: Int] = [:]
         while true {
             let (late, change) = try dispatcher.state.withLock { state in
                 let late = (replicas ?? state.queue.members).filter { !$0.isReady }
                 if let error = late.lazy.compactMap(\.end).first { throw error }
                 for replica in late { dispatcher.probe(replica) }
-                return (late, state.nextChange())
+                return (late.map { (actor: $0.actor, report: $0.report) }, state.nextChange())
             }
             if late.isEmpty { return }
-            await dispatcher.session.lendingSlot { await change.wait(within: Limits.poolProbePause) }
-            try Task.checkCancellation()
-            guard ContinuousClock.now >= asksAt else { continue }
             // An actor that is ending makes room soon.
             let holders = ContinuousClock.now - began >= Limits.heldUpDelay ? others : []
-            for replica in dispatcher.state.withLock({ _ in late.filter { !$0.wasReady } }) {
-                try await checkStart(of: replica, besides: holders)
+            for (actor, report) in late {
+                let before = restartsAtFirst[actor.id] ?? report.restarts
+                restartsAtFirst[actor.id] = before
+                // The cause of earlier failures may be gone.
+                if report.keepsFailing, report.restarts > before { throw report.failure(of: actor) }
+                if let why = report.heldUp, holders.contains(where: { why.contains("\($0.actor.id) (") }) {
+                    throw refusal(
+                        "A new actor of the pool \(why). The present actors stay; `resize(to:)` can make room"
+                    )
+                }
             }
-            asksAt = .now + Limits.poolStartInterval
+            await dispatcher.session.lendingSlot { await change.wait(within: Limits.poolProbePause) }
+            try Task.checkCancellation()
         }
-    }
-
-    private func checkStart(of replica: Replica, besides others: [Replica]) async throws {
-        let row = try await ServiceEndpoint(client, "actors", replica.actor.id).call("find").value
-        if case .int(let restarts)? = row["restarts"], restarts >= Limits.poolFailedStartsMax {
-            throw IsthmusError.executorCrashed(
-                TaskFailure(
-                    task: replica.actor.id, function: replica.actor.type, attempt: 0, worker: "",
-                    detail:
-                        "An actor of the pool has failed \(restarts) times in its constructor, and was never "
-                        + "ready. The cluster's log has the causes", output: ""))
-        }
-        guard let why = row["held_up"]?.string, others.contains(where: { why.contains("\($0.actor.id) (") })
-        else {
-            return
-        }
-        throw IsthmusError.refused(
-            TaskFailure(
-                task: replica.actor.id, function: replica.actor.type, attempt: 0, worker: "",
-                detail:
-                    "A new actor of the pool \(why). The present actors stay; `resize(to:)` can make room",
-                output: ""))
     }
 
     // MARK: Changing
@@ -158,9 +135,9 @@ final class PoolMembership: Sendable {
         try Self.check(size: size)
         try await turns.enter()
         defer { turns.leave() }
-        let (version, living) = (state.withLock { $0.version }, try await livingMembers())
-        let added = try await start(max(size - living.count, 0), of: version, awaitsThem: true)
-        state.withLock { $0.size = size }
+        let living = try await livingMembers()
+        let added = try await start(max(size - living.count, 0), of: plan.version, awaitsThem: true)
+        plan.resize(to: size)
         let kept = dispatcher.state.withLock { _ in
             // A busy one may have a long stream, behind which all later calls would wait.
             living.sorted { ($0.isReady ? 0 : 1, $0.load) < ($1.isReady ? 0 : 1, $1.load) }.prefix(size)
@@ -168,55 +145,35 @@ final class PoolMembership: Sendable {
         try await setMembers(kept + added)
     }
 
-    /// The scheduler also knows of those that have ended without a call.
+    /// It asks, because the news of an actor that was just killed may still be on its way.
     private func livingMembers() async throws -> [Replica] {
         var living: [Replica] = []
         for replica in members where try await replica.actor.status() != nil { living.append(replica) }
         return living
     }
 
-    func replace(with version: PoolVersion) async throws {
+    func replace(with constructor: TaskFunction, _ call: EncodedCall) async throws {
         try await turns.enter()
         defer { turns.leave() }
-        let (present, size) = state.withLock { ($0.version.constructor, $0.size) }
-        guard (present.kind, present.usesHints) == (version.constructor.kind, version.constructor.usesHints)
-        else {
+        let present = plan.version.constructor
+        guard (present.kind, present.usesHints) == (constructor.kind, constructor.usesHints) else {
             throw IsthmusError.invalidOptions(
                 "the waiting calls are encoded for \(present), so its successor has the same language and "
                     + "the same value of `hints`")
         }
         let (shipment, session) = (client.settings.shipment, dispatcher.session)
-        let before = try await restartCounts()
         let formerFiles = present.kind == .python ? try shipment.restartIfChanged(in: session) : nil
+        let version = PoolVersion(constructor, call, shipment.code)
         let started: [Replica]
         do {
-            started = try await start(size, of: version, awaitsThem: true)
+            started = try await start(plan.size, of: version, awaitsThem: true)
         } catch {
-            // The present actors would otherwise get the code that has failed when they restart.
-            if let formerFiles, !session.isOver {
-                try shipment.restart(in: session, with: formerFiles)
-                // In a Swift task of its own, because this one may be cancelled.
-                try await Task { try await renewMembers(restartedSince: before) }.value
-            }
+            // The client's tasks would otherwise go on with the code that has failed.
+            if let formerFiles, !session.isOver { try shipment.restart(in: session, with: formerFiles) }
             throw error
         }
-        state.withLock { $0.version = version }
+        plan.replace(with: version)
         try await setMembers(started)
-    }
-
-    private func restartCounts() async throws -> [String: Int] {
-        var counts: [String: Int] = [:]
-        for replica in members { counts[replica.actor.id] = try await replica.actor.status()?.restarts }
-        return counts
-    }
-
-    /// Replaces the members that may have loaded the files of a version that has failed.
-    private func renewMembers(restartedSince before: [String: Int]) async throws {
-        let now = try await restartCounts()
-        let kept = members.filter { now[$0.actor.id] == nil || now[$0.actor.id] == before[$0.actor.id] }
-        guard kept.count < members.count else { return }
-        let version = state.withLock { $0.version }
-        try await setMembers(kept + start(members.count - kept.count, of: version, awaitsThem: true))
     }
 
     /// The former members leave even if the caller does not wait for that.
@@ -275,7 +232,8 @@ final class PoolMembership: Sendable {
     func kill() async throws { try await end { try await $0.kill() } }
 
     private func end(_ one: (RemoteActor) async throws -> Bool) async throws {
-        state.withLock { $0.isOver = true }
+        stage.withLock { $0.isOver = true }
+        label.release()
         let replicas = dispatcher.state.withLock { state in
             state.isPaused = true
             return state.queue.replicas
@@ -288,6 +246,7 @@ final class PoolMembership: Sendable {
     }
 
     func close() async throws {
+        stage.withLock { $0.isClosing = true }
         let calls = dispatcher.state.withLock { $0.queue.openCalls }
         for call in calls where call.isStream { dispatcher.cancel(call, running: true) }
         for call in calls {
@@ -298,25 +257,6 @@ final class PoolMembership: Sendable {
             try await replica.actor.awaitCalls()
         }
         try await end { try await $0.end() }
-    }
-
-    private func countRestarts() {
-        Task.detached { [weak self] in
-            // The sleep only throws when this is cancelled.
-            while (try? await Task.sleep(for: Limits.poolRestartsInterval)) != nil, let self,
-                !self.dispatcher.session.isOver, self.dispatcher.state.withLock({ $0.queue.hasLivingMember })
-            {
-                for replica in self.members {
-                    // A later look makes up for one that fails.
-                    guard let count = try? await replica.actor.status()?.restarts else { continue }
-                    let before = self.dispatcher.state.withLock { _ in
-                        exchange(&replica.restarts, with: count)
-                    }
-                    // The count begins anew after a failover.
-                    self.dispatcher.metrics?.restarts.increment(by: count < before ? count : count - before)
-                }
-            }
-        }
     }
 }
 

@@ -54,13 +54,6 @@ struct PoolQueue {
 
     var openCalls: [PooledCall] { waiting + tasks.values.flatMap { $0.calls.map(\.call) } }
 
-    var status: ActorPool.Status {
-        ActorPool.Status(
-            size: members.count { $0.end == nil }, ready: members.count(where: \.isReady),
-            waitingCalls: waitingCount,
-            runningCalls: tasks.values.reduce(0) { $0 + $1.calls.count { !$0.call.isOver } })
-    }
-
     // MARK: Entering and leaving
 
     mutating func append(_ call: PooledCall) {

@@ -29,16 +29,19 @@ final class Replica: @unchecked Sendable {
     let actor: RemoteActor
     /// The suffix of its name.
     let number: Int
+    let version: PoolVersion
     var role = Role.joining
-    var health = Health.unknown { didSet { if isReady { wasReady = true } } }
-    private(set) var wasReady = false
+    var health = Health.unknown
     /// Its unfinished tasks, without a probe; and those among them behind which nothing is sent ahead.
     var load = 0
     var longTasks = 0
     /// When its last task or probe has ended, and how long that had waited for the actor.
     var lastEnd = Instant.origin
     var lastWait = Interval.zero
-    var restarts = 0
+    /// What the scheduler has last said of it.
+    var report = ActorReport()
+    /// Set if it lacks a method that is to take batches. It then gets no call at all.
+    var refusal: IsthmusError?
 
     private var calls: [String: (kind: CallKind, call: CheckedCall)] = [:]
     /// The kind of its last call that has returned, and how long that has run.
@@ -47,7 +50,11 @@ final class Replica: @unchecked Sendable {
     private var trip = Interval.zero
     private var indirectCalls = 0
 
-    init(_ actor: RemoteActor, number: Int) { (self.actor, self.number) = (actor, number) }
+    init(_ actor: RemoteActor, number: Int, version: PoolVersion) {
+        self.actor = actor
+        self.number = number
+        self.version = version
+    }
 
     var isReady: Bool { if case .ready = health { true } else { false } }
     var isProbed: Bool { if case .probed = health { true } else { false } }
@@ -56,6 +63,7 @@ final class Replica: @unchecked Sendable {
     /// The function and the options with which this actor gets a call.
     /// - Parameter poolRepeats: whether the pool repeats a call that was lost, in place of the scheduler.
     func call(of kind: CallKind, poolRepeats: Bool) throws(IsthmusError) -> CheckedCall {
+        if let refusal { throw refusal }
         if let known = calls[kind.method], known.kind === kind { return known.call }
         var options = kind.call.options
         options.role = .call(actor: actor.id)

@@ -37,6 +37,10 @@ final class TaskEntry: Sendable {
     init(id: TaskID, _ call: CheckedCall) { (self.id, self.call) = (id, call) }
 
     var function: TaskFunction { _read { yield call.function } }
+    /// For errors. All calls of an actor have one function, which finds the method.
+    var shownFunction: String {
+        if case .call? = options.role, let name = options.name { name } else { function.description }
+    }
     var options: TaskOptions { _read { yield call.options } }
     /// Whether it ends as a task of a batch does, instead of calling a function.
     var isAttached: Bool { call.isAttached }

@@ -55,6 +55,13 @@ struct CallEncoder {
         try PoolArguments(positional, try named(keywords), dependencies, for: kind, areLists: areLists)
     }
 
+    /// How many of the arguments are lists.
+    func listCount(_ keywords: [String: any Encodable & Sendable]) throws(IsthmusError) -> Int {
+        (positional + (try named(keywords)).map(\.value)).count {
+            if case .array = $0 { true } else { false }
+        }
+    }
+
     private func named(_ keywords: [String: any Encodable & Sendable]) throws(IsthmusError) -> [NeutralPair] {
         var named: [NeutralPair] = []
         for (name, argument) in keywords.sorted(by: { $0.key < $1.key }) {

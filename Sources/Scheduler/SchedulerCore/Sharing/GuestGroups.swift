@@ -122,6 +122,8 @@ struct GuestGroups: ~Copyable {
     private var roles: [Role] = []
     /// The groups that `decide` has to look at.
     var dirty: [Int] = []
+    /// Grows whenever a host is assigned, starts, loses its attempt or ends.
+    var hostChanges: UInt64 = 0
 
     subscript(task: TaskRow) -> Role {
         get { task < roles.count ? roles[Int(task)] : Role() }

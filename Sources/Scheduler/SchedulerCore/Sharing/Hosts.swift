@@ -38,6 +38,7 @@ extension Scheduler {
     private mutating func tendActor(_ group: Int, now: Instant, into actions: inout [Action]) {
         let host = shared.groups[group].hosts.first
         guard let host, isOpen(host), tasks[host].phase.ending == nil else {
+            shared.hostChanges += 1
             return failCalls(
                 of: group, because: host.flatMap { isOpen($0) ? $0 : nil }, now: now, into: &actions)
         }
@@ -195,11 +196,13 @@ extension Scheduler {
     // MARK: Attempts of hosts
 
     mutating func noteHeld(host: TaskRow) {
+        shared.hostChanges += 1
         shared[host].hostAttempt = AttemptID(task: taskID(host), number: tasks[host].attempt)
         shared.mark(shared[host].group)
     }
 
     mutating func noteUnheld(host: TaskRow) {
+        shared.hostChanges += 1
         shared[groupOf: host].strays += Int(shared[host].guests)
         (shared[host].guests, shared[host].limit, shared[host].hostAttempt) = (0, .max, nil)
         (shared[host].isOutdated, shared[host].hasPermit) = (false, false)
@@ -212,6 +215,7 @@ extension Scheduler {
     }
 
     @inline(never) mutating func started(host: TaskRow, into actions: inout [Action]) {
+        shared.hostChanges += 1
         shared.mark(shared[host].group)
         if hasGivenUpSlot(host) { blocked(tasks.handle(host), tasks[host].attempt, into: &actions) }
     }

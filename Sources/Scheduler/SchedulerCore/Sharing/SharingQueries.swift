@@ -23,6 +23,8 @@ package struct ActorSnapshot: Sendable {
 
 extension Scheduler {
     package var sharesExecutors: Bool { shared.isInUse }
+    /// While this stays the same, no actor has started, died or ended.
+    package var hostChanges: UInt64 { shared.hostChanges }
 
     /// For an attempt that is being assigned.
     package func sharingOrder(of task: TaskHandle) -> SharingOrder {

@@ -73,6 +73,11 @@ final class AssignWriter: Part {
         // Only a Python executor has the client's code and packages, which a command needs as a driver.
         if assignment.kind == .command, !worker.about.drives.isEmpty { assignment.kind = .python }
         if !client.defined.setups.isEmpty { setUp(client, assignment.kind, on: worker) }
+        if assignment.mode == .actorHost, let code = options.sharing.code {
+            // It is no part of the record, because workers of earlier releases have to ignore it.
+            let text = "\(entry.id) \(code)"
+            worker.link.write(ServiceMessage(service: ledger.actors.service.name, Array(text.utf8)))
+        }
         let isWhole =
             worker.store != nil
             && (client.hasEnqueuedJobs

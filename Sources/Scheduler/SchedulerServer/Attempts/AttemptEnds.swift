@@ -219,17 +219,19 @@ final class AttemptEnds: Part {
         return true
     }
 
-    /// Nobody else hears of an attempt of an actor that starts again.
+    /// An attempt of an actor that starts again has no outcome that could tell of it.
     @inline(never) private func logRestart(after ended: EndedAttempt) {
         guard let actor = core.actor(ended.report.task), !ended.report.lacksExecutor else { return }
         let summary = ended.outcome.exceptionSummary()
         let raised = summary?["class"]?.string.map { "\($0): \(summary?["message"]?.string ?? "")" }
+        let why = raised ?? ended.outcome.detail()
+        ledger.actors.service.noteFailure(why, of: ended.head.attempt.task, restarts: actor.restarts)
         logger.warning(
             raised == nil
                 ? "an actor has died, and starts again" : "an actor cannot restart, and tries again",
             metadata: [
                 "actor": "\(ended.head.attempt.task)", "type": "\(displayName(of: tasks[ended.report.task]))",
-                "restarts": "\(actor.restarts)", "why": "\(raised ?? ended.outcome.detail())",
+                "restarts": "\(actor.restarts)", "why": "\(why)",
             ])
     }
 

@@ -119,6 +119,7 @@ final class ServiceHosting: Part {
             if client(lease.session)?.hasReturned == false { host.left(lease.session) }
         }
         if !lines.isEmpty || core.hasArrivalsAtGates { tendLines() }
+        ledger.actors.answerWatches(host)
         host.decide()
     }
 
@@ -148,7 +149,7 @@ final class ServiceHosting: Part {
     var servicesDue: Instant {
         if host.hasEffects || isBehind() || core.hasArrivalsAtGates { return .origin }
         let wakeUp = host.wakeUp
-        let due = min(attemptsDue, lines.due, leases.last?.end ?? .distantFuture)
+        let due = min(attemptsDue, lines.due, ledger.actors.watchesDue, leases.last?.end ?? .distantFuture)
         guard wakeUp < .max, let toldAt else { return due }
         // The time of day may jump, so it is read again every second.
         return min(due, toldAt + .microseconds(min(max(wakeUp - host.now, 0), 1_000_000)))

@@ -205,7 +205,8 @@ struct OptionTable {
         case "idempotent": options.idempotent = try expect(field, field.flag, "true or false")
         case "mode": (options.mode, options.sharing.usesThreads) = (try mode(field), field.string == "thread")
         case "concurrency": try options.sharing.read(field)
-        case "actor", "actor_about", "actor_yields", "actor_unordered", "restarts", "actor_call":
+        case "actor", "actor_about", "actor_yields", "actor_unordered", "restarts", "actor_call",
+            "actor_code":
             try options.sharing.read(field)
         case "name": options.name = try expect(field, field.string, "text")
         case "priority": options.priority = try priority(field)

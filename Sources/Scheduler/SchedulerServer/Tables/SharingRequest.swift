@@ -9,6 +9,10 @@ extension Limits {
     static let actorAboutBytesMax = 32 << 10
     /// How many ended actors can still say why they have ended.
     static let endedActorsKept = 1_024
+    /// What the scheduler keeps of the error with which an actor has died. It is for one line of a status.
+    static let actorFailureCharactersMax = 1_000
+    /// The reason for which an actor waits changes without an event, so `watch` answers after this time.
+    static let waitingActorInterval = Interval.seconds(1)
     /// The actors that a message names as the reason for a wait. More would not be read.
     static let holdersNamedMax = 5
     /// The default grace of a call of an actor. Killing the actor costs all its callers, so one slow step of
@@ -26,6 +30,8 @@ struct SharingRequest: Hashable, Sendable {
     var restarts: UInt16 = 0
     var yields = false
     var isOrdered = true
+    /// For an actor that keeps its code: the number of its client's restart of executors that has sent it.
+    var code: UInt32?
     /// For a call, its actor.
     var callee: TaskID?
 
@@ -49,6 +55,9 @@ struct SharingRequest: Hashable, Sendable {
         case "actor_about": about = try text(Limits.actorAboutBytesMax)
         case "actor_yields": yields = try OptionTable.expect(field, field.flag, "true or false")
         case "actor_unordered": isOrdered = try !OptionTable.expect(field, field.flag, "true or false")
+        case "actor_code":
+            let number = field.unsigned.flatMap { UInt32(exactly: $0) }
+            code = try OptionTable.expect(field, number, "a whole number from 0")
         case "restarts":
             restarts = UInt16(
                 clamping: try OptionTable.expect(field, field.unsigned, "a whole number from 0"))

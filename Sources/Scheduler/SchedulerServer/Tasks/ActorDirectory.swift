@@ -12,6 +12,9 @@ final class ActorDirectory: Part {
     let service = ActorService()
     /// True from the first actor on.
     private(set) var isInUse = false
+    /// The core's `hostChanges` when the watches were last looked at; nil if an actor was forgotten since.
+    private var watchedChanges: UInt64?
+    private var waitingDue = Instant.distantFuture
 
     init(_ tables: Tables, causes: Causes) {
         self.tables = tables
@@ -49,6 +52,7 @@ final class ActorDirectory: Part {
     func forgetIfActor(_ task: TaskHandle) {
         let id = tasks[task].id
         guard let actor = service.entries[id] else { return }
+        watchedChanges = nil
         let hasOutcome = tasks[task].isMade || tasks[task].outcome != nil
         let cause = hasOutcome ? causes.firstCause(of: task) : nil
         service.remove(
@@ -81,9 +85,45 @@ final class ActorDirectory: Part {
         service.isCallerRunning = running?.phase == .assigned && running?.attempt == call.attempt?.number
         try take()
         service.concerned = []
+        if call.verb == "watch" { waitingDue = min(waitingDue, now + Limits.waitingActorInterval) }
         while let id = service.killed.popLast() {
             if let task = core.task(id) { absorb(.cancelRequested(task, .evenIfRunning)) }
         }
+    }
+
+    /// When `answerWatches` has something to do.
+    var watchesDue: Instant {
+        service.watches.isEmpty ? .distantFuture : watchedChanges == core.hostChanges ? waitingDue : .origin
+    }
+
+    func answerWatches(_ host: ServiceHost) {
+        guard now >= watchesDue else { return }
+        watchedChanges = core.hostChanges
+        waitingDue = .distantFuture
+        for watch in exchange(&service.watches, with: []) where watch.call.isOpen {
+            guard let task = actors(named: "\(watch.actor)").first, let actor = core.actor(task) else {
+                host.answer(watch.call, .null)
+                continue
+            }
+            let due = watch.isRunning ? .distantFuture : watch.since + Limits.waitingActorInterval
+            if now < due, watch.isRunning == (actor.worker != nil), watch.restarts == Int64(actor.restarts) {
+                service.watches.append(watch)
+                waitingDue = min(waitingDue, due)
+            } else {
+                host.answer(watch.call, row(ofActor: task, isAlone: true))
+            }
+        }
+    }
+
+    /// Why an actor does not run.
+    private func describe(start task: TaskHandle, _ actor: ActorSnapshot, _ entry: ActorService.Entry)
+        -> String
+    {
+        if let failure = entry.failure, failure.restarts == actor.restarts {
+            return "starts again after this failure: \(failure.words)"
+        }
+        return core.snapshot(of: task)?.phase == .assigned
+            ? "is running its constructor" : "waits for a worker, or for the arguments of its constructor"
     }
 
     /// - Parameter isAlone: whether to add what is too costly for a list of all actors.
@@ -100,6 +140,7 @@ final class ActorDirectory: Part {
             "running_calls": .int(Int64(actor.runningCalls)),
             "calls": .int(Int64(clamping: actor.endedCalls)),
             "held_up": (isAlone ? describe(actorsHoldingUp: task) : nil).map { .string($0) } ?? .null,
+            "why": worker == nil ? .string(describe(start: task, actor, entry)) : .null,
         ])
     }
 

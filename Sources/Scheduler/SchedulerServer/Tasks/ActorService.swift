@@ -15,6 +15,17 @@ final class ActorService: HostedService {
         let type: String
         let kind: ExecutorKind
         let about: String
+        /// Why its last attempt has ended, and the number of the restart that follows.
+        var failure: (words: String, restarts: UInt32)?
+    }
+
+    /// A call that waits until its actor is not as its caller knows it.
+    struct Watch {
+        let call: Call
+        let actor: TaskID
+        let isRunning: Bool
+        let restarts: Int64
+        let since: Instant
     }
 
     let name = "actors"
@@ -27,6 +38,8 @@ final class ActorService: HostedService {
     var isCallerRunning = false
     /// For the directory to cancel.
     var killed: [TaskID] = []
+    /// For the directory to answer.
+    var watches: [Watch] = []
     var liveOutput: (TaskID) -> [OutputPiece] = { _ in [] }
 
     private(set) var bytes = 0
@@ -40,6 +53,10 @@ final class ActorService: HostedService {
         if !entry.name.isEmpty { named[entry.name, default: []].append(id) }
     }
 
+    func noteFailure(_ words: String, of id: TaskID, restarts: UInt32) {
+        entries[id]?.failure = (String(words.prefix(Limits.actorFailureCharactersMax)), restarts)
+    }
+
     func remove(_ id: TaskID, because cause: FirstCause) {
         guard let entry = entries.removeValue(forKey: id) else { return }
         named[entry.name]?.removeAll { $0 == id }
@@ -50,6 +67,7 @@ final class ActorService: HostedService {
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         if call.verb == "output" { return try output(call, host) }
+        if call.verb == "watch" { return try watch(call, host) }
         _ = try call.arguments()
         switch call.verb {
         case "list":
@@ -70,6 +88,18 @@ final class ActorService: HostedService {
             host.answer(call, .null, values: checkpoints[call.name].map { [$0] } ?? [])
         default: throw call.unknownVerb
         }
+    }
+
+    private func watch(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        let arguments = try call.arguments("state", "restarts")
+        let state = try arguments.text("state")
+        guard let actor = concerned.first, let restarts = try arguments.number("restarts"),
+            actor.row["state"]?.string == state, actor.row["restarts"] == .int(restarts)
+        else { return host.answer(call, concerned.first?.row ?? .null) }
+        watches.append(
+            Watch(
+                call: call, actor: actor.id, isRunning: state == "running", restarts: restarts,
+                since: host.instant))
     }
 
     /// Tells the workers not to wait long for the threads and exit handlers of these actors.
@@ -125,7 +155,7 @@ final class ActorService: HostedService {
         checkpoint.map { $0.bytes.count + Limits.serviceRowBytes } ?? 0
     }
 
-    func changed(_ call: Call, _ host: ServiceHost) {}
+    func changed(_ call: Call, _ host: ServiceHost) { watches.removeAll { !$0.call.isOpen } }
 
     func apply(_ change: Change) throws(WireError) {
         guard change.kind == "save" || change.kind == "drop" else { throw change.unknownKind }

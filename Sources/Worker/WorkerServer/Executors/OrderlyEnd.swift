@@ -27,7 +27,8 @@ extension Limits {
 package enum OrderlyEnd {
     /// How the record `failed` begins if the executor has begun to end by itself.
     static let announcement = "planned: ending: "
-    /// Its messages name an actor that is about to be killed, and not closed.
+    /// Its messages name an actor that is about to be killed, and not closed. With a number after the id,
+    /// they name the code of the actor whose attempt comes next.
     static let actorService = "actors"
     private static let variable = "ISTHMUS_EXIT_TIMEOUT"
     private static let givenUp = Atomic(false)

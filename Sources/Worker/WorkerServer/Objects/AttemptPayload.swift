@@ -10,6 +10,8 @@ import ZeroMQ
 package struct AssignedAttempt {
     package internal(set) var order: AttemptOrder
     package internal(set) var payload: AttemptPayload
+    /// The restart of its session whose code it gets; nil for the latest.
+    var code: UInt64?
 
     init(_ assignment: Assignment, _ payload: consuming AttemptPayload) {
         let milliseconds = Int64(assignment.timeoutMilliseconds)

@@ -33,7 +33,13 @@ extension WorkerLoop {
         let assigned = try values.resolve(assignment, record, of: frame) {
             definitions.row(of: assignment.function, in: attempt.task.session) { core.addFunction() }
         }
-        if let assigned { try clear(assigned) }
+        guard var assigned else { return }
+        if assignment.mode == .actorHost, let actor = nextActor.take(), actor.id == attempt.task {
+            assigned.code = actor.code
+            // A process that has run tasks may have imported earlier code, or have cached other weights.
+            assigned.order.owner = .task(actor.id)
+        }
+        try clear(assigned)
     }
 
     private func clear(_ attempt: consuming AssignedAttempt) throws(WireError) {

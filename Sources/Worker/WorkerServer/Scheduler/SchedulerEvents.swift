@@ -95,7 +95,12 @@ extension WorkerLoop {
                 return core.isOutdated(executor)
             }
         case OrderlyEnd.actorService:
-            let actor = TaskID(String(decoding: message.bytes, as: UTF8.self))
+            let words = String(decoding: message.bytes, as: UTF8.self).split(separator: " ")
+            let actor = words.first.flatMap { TaskID(String($0)) }
+            if let actor, words.count == 2 {
+                nextActor = UInt64(words[1]).map { (actor, $0) }
+                return
+            }
             let attempt = core.heldAttempts().last { $0.id.task == actor }?.id
             if let executor = attempt.flatMap({ core.executor(running: $0) }) {
                 executors[executor]?.isHurried = true

@@ -40,6 +40,8 @@ final class SessionEnvironments {
         /// Itself, and those from which it descends.
         var family: Set<SessionID>
         var restart: UInt64?
+        /// By the number of each restart, for the actors that keep their code.
+        var earlier: [UInt64: EnvironmentID] = [:]
     }
 
     let folders = CodeFolders()
@@ -79,6 +81,7 @@ final class SessionEnvironments {
         setup.apply(to: &session.settings)
         session.family.formUnion(setup.inherited.map(\.session))
         session.environment = environment(for: session)
+        session.earlier[session.restart ?? 0] = session.environment?.id ?? .own
         before?.users.remove(row)
         if let environment = session.environment {
             environment.users.insert(row)
@@ -158,7 +161,9 @@ final class SessionEnvironments {
 
     // MARK: Attempts and executors
 
-    func environment(of row: SessionRow) -> EnvironmentID { sessions[row]?.environment?.id ?? .own }
+    func environment(of row: SessionRow, afterRestart restart: UInt64? = nil) -> EnvironmentID {
+        restart.flatMap { sessions[row]?.earlier[$0] } ?? sessions[row]?.environment?.id ?? .own
+    }
 
     func whyBroken(_ id: EnvironmentID, now: Instant) -> String? {
         guard let failure = all[id]?.failure, now < failure.until else { return nil }

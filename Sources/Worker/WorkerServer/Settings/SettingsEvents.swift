@@ -34,7 +34,8 @@ extension WorkerLoop {
     func clearEnvironment(of attempt: inout AssignedAttempt) -> Clearance {
         // A guest runs in the environment of its host.
         guard attempt.order.kind == .python, attempt.order.host == nil else { return .granted }
-        let id = environments.environment(of: definitions.session(attempt.order.id.task.session))
+        let session = definitions.session(attempt.order.id.task.session)
+        let id = environments.environment(of: session, afterRestart: attempt.code)
         attempt.order.environment = id
         if id == .own { return .granted }
         if let words = environments.whyBroken(id, now: now) {

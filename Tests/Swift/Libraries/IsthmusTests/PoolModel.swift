@@ -47,6 +47,7 @@ final class PoolModel: Sendable {
                     plus = plus or [0] * len(numbers)
                     return [object() if n == -4 else 2 * n + more for n, more in zip(numbers, plus)]
                 def scaled(self, numbers, factor): return [factor * n for n in numbers]
+                def choose(self, texts, labels): return [labels[len(text) % len(labels)] for text in texts]
                 def compute(self, steps):
                     sum(range(steps[0]))
                     return [os.getpid()] * len(steps)

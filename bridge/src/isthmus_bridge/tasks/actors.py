@@ -5,8 +5,10 @@ Clients of both languages name `call` by its import path.
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import inspect
+import sys
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base.released_names import keep_released_names
@@ -30,13 +32,16 @@ CHECKPOINT_SECONDS_DEFAULT = 10.0
 """Little work is lost in this time, and saving even the largest checkpoint takes a small part of it."""
 
 PROBE = ""
-"""In place of a method's name: a call that does nothing, by which a pool learns that an actor is ready."""
+"""In place of a method's name: the call by which a pool learns that an actor is ready."""
 
 STOP_FAILED = "isthmus: the actor has failed to clean up: "
 """Begins a line of its standard error. Its task is cancelled by then, so only its output reaches a client."""
 
 NAMES_SHOWN_MAX = 40
 """Methods in an error message. A class of a library may have hundreds."""
+
+MODULES_CHECKED_MAX = 1_000
+"""The answer to a probe stays small enough for a direct call. Few projects import more files of their own."""
 
 
 class _Resident:
@@ -61,7 +66,7 @@ resident = _Resident()
 def call(method: str, /, *args: Any, **kwargs: Any) -> Any:
     """Call a method of the actor of this process. This is the function of each call of a Python actor."""
     if method == PROBE:
-        return None
+        return _answer_probe(args)
     bound = getattr(resident.instance, method, None)
     if not callable(bound) or not resident.is_here:
         raise _not_callable(method)
@@ -70,6 +75,33 @@ def call(method: str, /, *args: Any, **kwargs: Any) -> Any:
     if resident.around is None:
         return bound(*args, **kwargs)
     return resident.around(functools.partial(bound, *args, **kwargs))
+
+
+def _answer_probe(needed: Iterable[str]) -> dict[str, Any]:
+    """Say which code the actor has, and whether it lacks one of the methods that its pool needs."""
+    for method in needed:
+        if not callable(getattr(resident.instance, method, None)):
+            return {"missing": str(_not_callable(method))}
+    return {"modules": _own_modules()}
+
+
+@functools.cache
+def _own_modules() -> dict[str, int]:
+    """The checksums of the files of the imported modules, except those that are installed."""
+    import zlib
+
+    found: dict[str, int] = {}
+    standard = sys.stdlib_module_names | {"isthmus", "isthmus_bridge", "__main__"}
+    for name, module in sys.modules.copy().items():
+        if name.partition(".")[0] in standard or len(found) >= MODULES_CHECKED_MAX:
+            continue
+        # An attribute of a lazy module would import it.
+        with contextlib.suppress(AttributeError, KeyError, TypeError, OSError):
+            path = object.__getattribute__(module, "__dict__")["__file__"]
+            if path.endswith(".py") and "-packages/" not in path:
+                with open(path, "rb") as file:
+                    found[name] = zlib.crc32(file.read())
+    return found
 
 
 def _not_callable(method: str) -> Exception:

@@ -25,6 +25,8 @@ class About:
     repeats_calls: bool
     #: Whether arguments are built from type hints. Swift encodes them differently then.
     uses_hints: bool = False
+    #: For a member of a pool with a name: the digest of what it was made from.
+    version: str = ""
 
     @property
     def text(self) -> str:
@@ -38,6 +40,8 @@ class About:
         }
         if self.uses_hints:
             facts["hints"] = True
+        if self.version:
+            facts["version"] = self.version
         return json.dumps(facts, separators=(",", ":"))
 
 
@@ -60,8 +64,7 @@ def read_about(text: str) -> About:
         names = None if methods is None else tuple(map(str, methods))
         # The second is Swift's spelling. Both are in stored state.
         repeats = facts.get("repeat_calls", facts.get("repeat")) is True
-        return About(
-            facts["language"] == "swift", str(facts["type"]), names, repeats, facts.get("hints") is True
-        )
+        is_swift, uses_hints = facts["language"] == "swift", facts.get("hints") is True
+        return About(is_swift, str(facts["type"]), names, repeats, uses_hints, str(facts.get("version", "")))
     except (ValueError, TypeError, LookupError, AttributeError):
         raise ValueError(f"{text!r:.200} does not describe an actor") from None

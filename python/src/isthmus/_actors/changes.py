@@ -10,67 +10,60 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import TimeoutError as FutureTimeoutError
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from isthmus_bridge.tasks import actors
 
 from .._base.threaded import stop_of_thread
 from .._session.threads.waiting import Condition
 from .._tasks.owner import session_of, ship_edits
-from ..errors import ActorEnded, ClusterError, ExecutorCrashed, RemoteError, TaskRefused
-from . import limits
-from .creation import Recipe
+from ..errors import ActorEnded, ClusterError, RemoteError, TaskRefused
+from . import health, limits
 from .handle import Actor
 from .member_target import MemberTarget
 from .queueing.core import ENDED, READY, UNKNOWN
 from .queueing.front import Front
 from .queueing.members import Replica
-from .service import request
 from .serving import Serving
+from .version import Version, present_code
 
 _log: Final = logging.getLogger("isthmus")
-
-
-class Plan(NamedTuple):
-    """How the members of a pool are made."""
-
-    #: Checks another class with the settings and the options of the pool.
-    recipe_for: Callable[[Any], Recipe]
-    recipe: Recipe
-    args: tuple[Any, ...]
-    kwargs: dict[str, Any]
-
-    def make(self) -> Replica:
-        """Start an actor."""
-        return Replica(self.recipe.make(self.args, self.kwargs), self.recipe.concurrency)
-
-    def check(self, serving: Serving | None) -> None:
-        """Raise `AttributeError` if the class lacks a method that is to take batches."""
-        about = self.recipe.about
-        for method in serving.batching if serving else ():
-            if about.methods is not None and method not in about.methods and not method.startswith("_"):
-                raise actors.no_method(about.type, method, about.methods)
 
 
 class Membership:
     """The actors of a pool, with their queue in the present session."""
 
-    def __init__(self, members: Sequence[Replica], plan: Plan | None, serving: Serving | None) -> None:
+    def __init__(self, members: Sequence[Replica], plan: Version | None, serving: Serving | None) -> None:
         self.client, self.serving = members[0].target.client(), serving
-        self.plan, self._is_closed = plan, False
+        self.plan = plan
+        self.is_closed = False
+        self.is_shared = serving is not None and serving.name is not None
         self._changing = threading.Lock()
         self.front = self._new_front(members)
 
-    def _known_plan(self) -> Plan:
+    def _known_plan(self) -> Version:
         if self.plan is None:
             raise TypeError("this pool was made of existing actors: use Client.actor_pool to change it later")
+        if self.is_shared:
+            raise TypeError(
+                "a pool with a name keeps its version and size, because the other processes would not "
+                "follow: make a pool with another name"
+            )
         return self.plan
 
     def _new_front(self, members: Sequence[Replica]) -> Front:
         front = Front(session_of(self.client), self.serving)
         front.members = front.queue.members = members
+        for member in members:
+            self._follow(front, member, self.plan)
         front.step()
         return front
+
+    def _follow(self, front: Front, member: Replica, version: Version | None) -> None:
+        member.needed_methods = tuple(self.serving.batching) if self.serving else ()
+        if version is not None:
+            member.modules = version.modules
+        health.Watch(self, front, member)
 
     def current(self) -> Front:
         """The queue for new calls. A forked child has one of its own, and so has a renewed session."""
@@ -105,7 +98,7 @@ class Membership:
         front = self.current()
         self._check_open()
         with front.lock:
-            # An actor without calls may have died unnoticed.
+            # The news of an actor that has just died may still be on its way.
             for member in self.members:
                 if member.state == READY and not member.flights:
                     member.state = UNKNOWN
@@ -128,6 +121,7 @@ class Membership:
 
         began = time.monotonic()
         end, held_since = math.inf if timeout is None else began + timeout, math.inf
+        restarts_at_first: dict[Replica, int] = {}
         front.sends_probes = True
         try:
             while True:
@@ -135,6 +129,13 @@ class Membership:
                 if front.engine.wait_for(Condition(is_over), min(left, limits.POOL_FIND_SECONDS)):
                     break
                 now, late = time.monotonic(), starting()
+                for member in late:
+                    restarts = member.row.get("restarts", 0)
+                    # The cause of earlier failures may be gone.
+                    if restarts > restarts_at_first.setdefault(member, restarts) and health.keeps_failing(
+                        member
+                    ):
+                        raise health.failure(member)
                 why = self._held_up(front, late) if late and now < end else ""
                 held_since = min(held_since, now) if why else math.inf
                 if now - held_since >= limits.POOL_HELD_UP_SECONDS:
@@ -145,7 +146,7 @@ class Membership:
                 if late and now >= end:
                     raise FutureTimeoutError(
                         f"{len(late)} of the {len(members())} actors of the pool are not ready after "
-                        f"{timeout} seconds"
+                        f"{timeout} seconds: {'; '.join(health.problems(late))}"
                     )
         finally:
             front.sends_probes = not front.ledger.detached
@@ -156,25 +157,11 @@ class Membership:
                 _raise_why_ended(member)
 
     def _held_up(self, front: Front, late: Sequence[Replica]) -> str:
-        """The scheduler's words, if only actors of this pool keep the first from starting.
-
-        Raises `ExecutorCrashed` if it cannot load.
-        """
-        member = min(late, key=lambda one: one.was_ready)
-        row = self._row(member)
-        if not member.was_ready and row.get("restarts", 0) >= limits.POOL_FAILED_STARTS_MAX:
-            raise ExecutorCrashed(
-                f"the actor {member.target.id} of the pool has failed {row['restarts']} times in its "
-                "constructor, and was never ready. The cluster's log has the causes"
-            )
-        words = str(row.get("held_up") or "")
+        """The scheduler's words, if only actors of this pool keep the first from starting."""
+        words = str(min(late, key=lambda one: one.was_ready).row.get("held_up") or "")
         own = {one.target.id for one in front.members if not one.is_leaving}
         holders = set(re.findall(r"\b[0-9a-f]{16}-\d+", words))
         return words.partition(";")[0] if holders and holders <= own else ""
-
-    def _row(self, member: Replica) -> dict[str, Any]:
-        """What the scheduler knows of an actor; empty if it has ended."""
-        return request(self.client, "find", member.target.id).result() or {}
 
     @contextlib.contextmanager
     def _change(self) -> Iterator[Front]:
@@ -191,7 +178,7 @@ class Membership:
             changing.release()
 
     def _check_open(self) -> None:
-        if self._is_closed:
+        if self.is_closed:
             raise ActorEnded("the pool was closed or killed: make a new one")
 
     def resize(self, size: int) -> None:
@@ -208,7 +195,7 @@ class Membership:
     def replace(self, constructor: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         """See `ActorPool.replace`."""
         before = self._known_plan()
-        plan = before._replace(recipe=before.recipe_for(constructor), args=args, kwargs=kwargs)
+        plan = Version(before.recipe_for, before.recipe_for(constructor), args, kwargs, before.code)
         if plan.recipe.about.is_swift != before.recipe.about.is_swift:
             raise TypeError(
                 "the actors of a pool keep their language, because waiting calls are encoded for it: make "
@@ -216,33 +203,27 @@ class Membership:
             )
         plan.check(self.serving)
         with self._change() as front:
-            restarts = {member: self._row(member).get("restarts") for member in self.members}
             undo = ship_edits(self.client)
+            plan.code = present_code(self.client)
             try:
                 new = self._started(front, plan, len(self.members))
             except BaseException:
+                # The client's tasks would otherwise go on with the code that has failed.
                 with contextlib.suppress(ClusterError, RuntimeError):
                     undo()
-                    self._renew(front, restarts)
                 raise
             # In this order, because callers that see the new plan look up the methods of the members.
             old = self._swap(front, new)
             self.plan = plan
         self._retire(front, old)
 
-    def _renew(self, front: Front, restarts: dict[Replica, Any]) -> None:
-        """Replace the members that have restarted since. They may have the files of a failed version."""
-        kept = [one for one, count in restarts.items() if self._row(one).get("restarts", count) == count]
-        if len(kept) < len(restarts):
-            new = self._started(front, self._known_plan(), len(restarts) - len(kept))
-            self._retire(front, self._swap(front, kept + new))
-
-    def _started(self, front: Front, plan: Plan, count: int) -> list[Replica]:
+    def _started(self, front: Front, plan: Version, count: int) -> list[Replica]:
         """New actors that are ready, and get no calls yet. If one fails, all are killed."""
         new: list[Replica] = []
         try:
             for _ in range(count):
-                new.append(plan.make())
+                new.append(Replica(plan.make(), plan.recipe.concurrency))
+                self._follow(front, new[-1], plan)
                 with front.lock:
                     front.members = [*front.members, new[-1]]
             self._wait_until_ready(front, lambda: new, None)
@@ -317,8 +298,12 @@ class Membership:
     def close(self) -> None:
         """See `ActorPool.close`."""
         front = self.current()
-        self._is_closed = True
+        self.is_closed = True
         front.drain()
+        if self.is_shared:
+            for member in front.members:
+                health.give_up(front, member, ActorEnded("the pool was closed: make a new one"))
+            return
         # One that fails to stop must not keep the others alive.
         with contextlib.ExitStack() as stack:
             for member in reversed(front.members):
@@ -327,7 +312,7 @@ class Membership:
     def kill(self) -> None:
         """See `ActorPool.kill`."""
         front = self.current()
-        self._is_closed = True
+        self.is_closed = True
         with front.lock:
             # The waiting calls must not move on to those that are killed last.
             members, front.queue.is_paused = front.members, True
@@ -341,4 +326,6 @@ class Membership:
 
 
 def _raise_why_ended(member: Replica) -> None:
+    if member.refusal is not None:
+        raise member.refusal
     Actor(member.target).method(actors.PROBE).options(deadline=None)().result()

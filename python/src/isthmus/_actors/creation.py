@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import copy
 import inspect
 import logging
 import math
 import threading
 import weakref
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from isthmus_bridge.tasks import actors
@@ -16,6 +17,7 @@ from isthmus_bridge.tasks import actors
 from .._services.handle import calls_of, check_integer, check_name
 from .._session.threads.engine import Engine
 from .._tasks.owner import engine_of
+from .._tasks.shipping.shipment import Code, of_engine
 from .._tasks.task import TaskFunction
 from .._tasks.ties.functions import resolved_class
 from .._tasks.ties.hosts import on_hosted_workers
@@ -108,6 +110,20 @@ class Recipe:
         """What its actors are."""
         return self._about
 
+    @property
+    def constructor(self) -> Callable[..., Any]:
+        """The class or the function that makes its actors."""
+        return self._constructor
+
+    def shared(self, name: str, version: str) -> Recipe:
+        """The request for a member that outlives this process, unless another process has made it."""
+        other = copy.copy(self)
+        other._settings = replace(self._settings, name=name, detached=True, get_if_exists=True)
+        other._about = replace(self._about, version=version, methods=None)
+        role = self._of_host["role"]._replace(name=name, about=other._about.text)
+        other._of_host = self._of_host | {"role": role}
+        return other
+
     def takes_keyword(self, name: str) -> bool:
         """Whether the constructor may take this keyword."""
         if isinstance(self._constructor, SwiftFunction):
@@ -140,20 +156,25 @@ class Recipe:
                     f"functools.partial({self._about.type}, {name}=...)"
                 )
 
-    def make(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Target:
-        """Make an actor, or find the one with its name."""
+    def make(self, args: tuple[Any, ...], kwargs: dict[str, Any], code: Code | None = None) -> Target:
+        """Make an actor, or find the one with its name. With `code`, it always starts afresh from that."""
         client, name = self._client, self._settings.name
         calls_of(client, SERVICE)
         while True:
             found = None if name is None else find(client, name, {})
             if found is None:
-                host = self._submit(args, kwargs)
+                host = self._submit(args, kwargs, code)
                 if name is None or not self._has_lost_name(host, name):
                     return Target(host.task_id, self._about, client, self._changes, host)
             elif not self._settings.get_if_exists:
                 raise ActorExists(
                     f"an actor named {name!r} exists already ({found.about.type} {found.id}): get it with "
                     "get_actor or get_if_exists=True, kill it, or choose another name"
+                )
+            elif self._about.version not in ("", found.about.version):
+                raise ActorExists(
+                    f"the actor {name!r} has another class, other arguments or other code than this pool: "
+                    "put your release into the pool's name, or kill the old actors first"
                 )
             else:
                 # No error, since a function and the class that it returns have different names too.
@@ -167,14 +188,17 @@ class Recipe:
                     )
                 return found.with_options(self._changes)
 
-    def _submit(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Future[Any]:
+    def _submit(self, args: tuple[Any, ...], kwargs: dict[str, Any], code: Code | None) -> Future[Any]:
         owner = self._client
         if self._settings.detached and not engine_of(owner).ledger.detached:
             owner = _companion(owner)
-        host: Future[Any] = owner.options(**self._of_host).submit(self._constructor, *args, **kwargs)
+        engine, options = engine_of(owner), self._of_host
+        if code is not None:
+            number = of_engine[engine].restart_with(code, engine)
+            options = options | {"role": options["role"]._replace(code=number)}
+        host: Future[Any] = owner.options(**options).submit(self._constructor, *args, **kwargs)
         if not host.sequence:
             host.result()
-        engine = engine_of(owner)
         engine.hosts.add(host.sequence)
         # Gangs and batch inference wait for room on purpose, and say so themselves.
         if not getattr(actors.class_of(self._constructor), "__module__", "").startswith("isthmus.ml."):

@@ -41,7 +41,7 @@ POOL_START_SECONDS: Final = 0.02
 POOL_ROUND_TRIP_SECONDS_MAX: Final = 0.5
 #: For so long after a member has started a call promptly, it is expected to do that again.
 POOL_PROMPT_SECONDS: Final = 0.1
-#: How often a pool asks the scheduler about a member that has not started.
+#: How often a pool looks at members that start, and asks a scheduler of an earlier release about each.
 POOL_FIND_SECONDS: Final = 0.25
 #: A pool stays registered with its client for so long after its last call. Registering wakes a thread.
 POOL_IDLE_SECONDS: Final = 0.1
@@ -53,7 +53,7 @@ POOL_BATCH_SIZE_MAX: Final = 65_536
 POOL_BATCH_WAIT_SECONDS_MAX: Final = 60.0
 #: A new member that other members keep from starting for so long never starts. One that is ending is faster.
 POOL_HELD_UP_SECONDS: Final = 1.0
-#: An actor that has restarted so often without ever being ready cannot load.
+#: An actor whose constructor has failed so often in a row cannot load.
 POOL_FAILED_STARTS_MAX: Final = 3
 #: Only so many waiting calls keep their arguments in shared memory, because each needs a descriptor for that.
 POOL_SEGMENTS_MAX: Final = 16

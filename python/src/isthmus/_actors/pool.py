@@ -12,15 +12,18 @@ from .._base.results import AsyncResults
 from .._base.threaded import ThreadedCall, awaitable, leave_block
 from .._services.handle import check_integer
 from .._services.steps import checked_timeout
+from ..errors import TaskRefused
 from ..future import Future
 from . import limits
-from .changes import Membership, Plan
+from .changes import Membership
 from .handle import Actor
+from .health import problems
 from .pool_calls import PoolCalls
 from .queueing.core import READY
 from .queueing.members import Replica
 from .serving import PoolStatus, Serving
 from .target import Target
+from .version import Version
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -39,10 +42,11 @@ class ActorPool:
         self,
         targets: Sequence[Target],
         concurrency: int,
-        plan: Plan | None = None,
+        plan: Version | None = None,
         serving: Serving | None = None,
     ) -> None:
-        self._membership = Membership([Replica(target, concurrency) for target in targets], plan, serving)
+        members = [Replica(target, concurrency) for target in targets]
+        self._membership = Membership(members, plan, serving)
         self._calls = PoolCalls(self._membership, {})
         self._calls_with_lists = PoolCalls(self._membership, {}, has_lists=True)
 
@@ -95,8 +99,9 @@ class ActorPool:
     def ready(self, timeout: Duration | None = None) -> None:
         """Wait until all actors have run their constructors.
 
-        Raises the exception of a constructor, `TimeoutError` after `timeout` seconds, and `TaskRefused` if an
-        actor cannot start because the others hold its resources.
+        Raises the exception of a constructor, `ExecutorCrashed` if one keeps failing at restarts,
+        `AttributeError` if `batching` names an unknown method, `TimeoutError` after `timeout` seconds, and
+        `TaskRefused` if an actor cannot start because the others hold its resources.
         """
         self._membership.ready(checked_timeout(timeout))
 
@@ -115,7 +120,7 @@ class ActorPool:
 
         The new actors start beside the old ones, with the same settings, so the cluster needs room for both.
         If `py_modules` or `working_dir` were edited, this calls `Client.restart_executors` first, and sends
-        the old files again if the new actors fail.
+        the old files again if the new actors fail. The old actors keep their files, also when they restart.
         """
         self._membership.replace(cls, args, kwargs)
 
@@ -127,10 +132,20 @@ class ActorPool:
             running = sum(len(flight.calls) for member in front.members for flight in member.flights)
             waiting = len(front.queue.waiting) + len(front.parked)
         front.step()
-        return PoolStatus(len(members), sum(member.state == READY for member in members), waiting, running)
+        ready = sum(member.state == READY for member in members)
+        return PoolStatus(len(members), ready, waiting, running, tuple(problems(members)))
+
+    def check_health(self) -> None:
+        """Raise `TaskRefused` with the reasons unless an actor is ready. This does not ask the cluster."""
+        status = self.status()
+        if not status.ready:
+            raise TaskRefused(f"no actor of the pool is ready: {'; '.join(status.problems)}")
 
     def close(self) -> None:
-        """Stop this client's streams, wait for its other calls, and then end the actors."""
+        """Stop this client's streams, wait for its other calls, and then end the actors.
+
+        An actor whose constructor keeps failing is given up, and the calls that need it fail with that error.
+        """
         self._membership.close()
 
     def kill(self) -> None:
@@ -163,9 +178,13 @@ class ActorPool:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Close the actors. After an interrupt they are killed instead."""
-        if self._membership.client.is_open:
-            (ActorPool.close if kind is None or issubclass(kind, Exception) else ActorPool.kill)(self)
+        """Close the actors. After an interrupt they are killed instead, unless other processes share them."""
+        if not self._membership.client.is_open:
+            return
+        if kind is None or issubclass(kind, Exception):
+            ActorPool.close(self)
+        elif not self._membership.is_shared:
+            ActorPool.kill(self)
 
     def __reduce__(self) -> Any:
         raise TypeError(f"{self!r} cannot be pickled: pass its `actors` instead")

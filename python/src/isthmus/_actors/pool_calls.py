@@ -15,10 +15,11 @@ from .._tasks.owner import client_and_options
 from ..future import Future
 from ..options import SwiftFunction
 from . import limits
-from .changes import Membership, Plan
+from .changes import Membership
 from .mapping import Feeder
 from .queueing.members import Form
 from .target import Target, check_call_options
+from .version import Version
 
 if TYPE_CHECKING:
     from .._services.streams.stream import Stream
@@ -34,7 +35,7 @@ class PoolCalls:
         self, membership: Membership, changes: Mapping[str, Any], *, has_lists: bool = False
     ) -> None:
         self.membership, self._changes, self._has_lists = membership, changes, has_lists
-        self._plan: Plan | None = None
+        self._plan: Version | None = None
         self._forms: dict[object, Form] = {}
         self._changed: dict[str, PoolCalls] = {}
 
@@ -90,13 +91,10 @@ class PoolCalls:
             raise TypeError(f"{form} takes batches, so each call needs at least one argument")
         if not self._has_lists:
             return front.submit_rows(form, [(value,) for value in values], names, is_bulk, False)
-        if not all(isinstance(value, (list, tuple)) for value in values):
-            # Futures and arrays are not taken apart here, so the caller's batch is a task of its own.
+        if len(values) > 1 or not isinstance(values[0], (list, tuple)):
+            # One of several lists may be a setting, such as the labels to choose from. Futures and arrays are
+            # not taken apart here. So the caller's batch is a task of its own.
             return front.submit(self._form(method, is_batched=False), (method, *args), kwargs, is_bulk)
-        if len(set(map(len, values))) > 1:
-            raise ValueError(
-                f"{form} takes batches, so its lists need the same length, not {list(map(len, values))}"
-            )
         return front.submit_rows(form, values, names, is_bulk, True)
 
     def stream(self, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Stream[Any]:

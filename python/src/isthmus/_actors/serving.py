@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from .._base.durations import Duration, checked_seconds
-from .._services.handle import check_integer
+from .._services.handle import check_integer, check_name
 from . import limits
 
 
@@ -26,6 +26,9 @@ class Serving:
     #: Whether a batch that raises an exception runs again in halves, until the bad input is alone. The other
     #: inputs then run several times. With False, all callers of the batch get the exception.
     split_failed_batches: bool = True
+    #: Processes that make a pool with the same name share its actors, `name-0`, `name-1` and so on. These
+    #: live until `kill`: `close` only ends this process's use of them. It cannot be resized or replaced.
+    name: str | None = None
 
     def __post_init__(self) -> None:
         if not isinstance(self.batching, Mapping) or not all(isinstance(one, str) for one in self.batching):
@@ -40,6 +43,8 @@ class Serving:
             raise ValueError(f"batch_wait is from 0 to {most:g} seconds, not {self.batch_wait!r}")
         if not isinstance(self.split_failed_batches, bool):
             raise TypeError(f"split_failed_batches is True or False, not {self.split_failed_batches!r}")
+        if self.name is not None:
+            check_name("a pool", self.name)
         object.__setattr__(self, "batching", dict(self.batching))
         object.__setattr__(self, "batch_wait", seconds)
 
@@ -56,6 +61,8 @@ class PoolStatus:
     waiting: int
     #: The unfinished calls that were sent to actors. Each caller of a batch counts.
     running: int
+    #: One sentence for each actor that is not ready, with the reason.
+    problems: tuple[str, ...] = field(default=(), compare=False)
 
 
 class Order(enum.Enum):

@@ -120,6 +120,12 @@ class Target:
         # In a forked child, that future has failed although the actor lives.
         return host.cancelled() or not isinstance(host.exception(), ForkedClientError)
 
+    @property
+    def cause_of_end(self) -> BaseException | None:
+        """The error with which the actor has ended, if its creator has learnt of one."""
+        host = self._host
+        return host.exception() if host is not None and host.done() and not host.cancelled() else None
+
     def close(self) -> None:
         """End the actor after this client's calls. Its creator learns once if `__stop__` has failed."""
         self.wait_for_calls()

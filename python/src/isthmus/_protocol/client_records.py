@@ -32,8 +32,8 @@ def forget_function(function: int) -> bytes:
 
 
 def option_fields(fields: Mapping[str, FieldValue]) -> bytes:
-    """Encode task options. The scheduler must refuse those that it does not know, except `quiet`."""
-    return _U32.pack(len(fields)) + encode_fields(fields, fields.keys() - {"quiet"})
+    """Encode task options. The scheduler must refuse those that it does not know, except two."""
+    return _U32.pack(len(fields)) + encode_fields(fields, fields.keys() - {"quiet", "actor_code"})
 
 
 def define_options(number: int, fields: Mapping[str, FieldValue] | bytes) -> bytes:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from ..._session.task_table import is_unfetched
+from ..health import take_answer
 from .core import ENDED, PROBED, UNKNOWN, CallQueue, Flight
 from .futures import BLAMELESS, SUSPECT, BatchedFuture
 from .members import Replica
@@ -151,6 +152,9 @@ class Endings:
             member.state = UNKNOWN
         else:
             # An exception comes from a living actor too. Its calls have to learn of any other obstacle.
+            if not take_answer(member, probe.result() if outcome.status == "value" else None, self._engine):
+                member.state = ENDED
+                return
             member.was_ready = True
             self._queue.answered(member, member.probed_at, now)
             member.probe = None

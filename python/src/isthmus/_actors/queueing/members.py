@@ -46,6 +46,15 @@ class Replica(Member[Any]):
         self.probed_at = 0.0
         self.probe_form: Form | None = None
         self.was_ready = False
+        #: What the scheduler has last said of it, and how often in a row its constructor has failed.
+        self.row: dict[str, Any] = {}
+        self.failed_starts = 0
+        #: The methods that are to take batches.
+        self.needed_methods: tuple[str, ...] = ()
+        #: The checksums of the modules of its version, which its equals share.
+        self.modules: dict[str, int] = {}
+        #: If it has ended as a member but may still live: the error of the calls that no other member takes.
+        self.refusal: Exception | None = None
         #: Whether it has left the pool, and only finishes its calls.
         self.is_leaving = False
         #: Its handle in `ActorPool.actors`, once that was asked for.

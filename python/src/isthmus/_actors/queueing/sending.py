@@ -60,6 +60,8 @@ class Sender:
 
     def _series(self, flights: Sequence[Flight[Call]], member: Any, form: Any) -> bool:
         """Returns false, without any effect, if they have to be sent one by one."""
+        if member.refusal is not None:
+            return False
         ledger, credit = self._ledger, self._ledger.credit
         calls = [(flight.calls[0], flight.calls[0].arguments[0]) for flight in flights]
         size = sum(len(data) for _, data in calls) + _RECORD_BYTES_MAX * len(calls)
@@ -84,6 +86,10 @@ class Sender:
     def send(self, flight: Flight[Call], fresh: Call | None) -> None:
         """Submit its task. The caller of `fresh` is just submitting that, and will probably wait for it."""
         first = flight.calls[0]
+        member: Any = flight.member
+        if member.refusal is not None:
+            self._give_up(flight, member.refusal)
+            return
         try:
             if not (self._batch if first.kind.batch_size else self._single)(flight):
                 return
@@ -206,7 +212,7 @@ class Sender:
         )
         is_swift = target.about.is_swift
         form = member.probe_form = member.probe_form or Form("", options, None if is_swift else actors.call)
-        packed = arguments.whole(self.engine, (actors.PROBE,), {}, is_swift, bytes)
+        packed = arguments.whole(self.engine, (actors.PROBE, *member.needed_methods), {}, is_swift, bytes)
         probe: Call = QueuedFuture(self.engine, None, form, None, now)
         probe.context = Context()
         member.probe, member.probed_at = probe, now

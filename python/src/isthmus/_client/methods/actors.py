@@ -104,11 +104,11 @@ def actor_pool(
     is for the constructor. With it, the default `concurrency` is 1 for `async` methods too. The pool keeps
     the constructor's arguments, for `ActorPool.resize`.
     """
-    from ..._actors.changes import Plan
     from ..._actors.creation import Settings
     from ..._actors.limits import POOL_SIZE_MAX
     from ..._actors.pool import ActorPool
     from ..._actors.serving import Serving
+    from ..._actors.version import Version, present_code
     from ..._services.handle import check_integer
 
     check_integer("size", size, 1, POOL_SIZE_MAX)
@@ -121,10 +121,10 @@ def actor_pool(
         recipe = recipe_of(self, cls, settings)
     if serving is not _NOT_GIVEN and not isinstance(serving, Serving):
         kwargs["serving"] = serving
-    plan = Plan(partial(recipe_of, self, settings=settings), recipe, args, kwargs)
+    version = Version(partial(recipe_of, self, settings=settings), recipe, args, kwargs, present_code(self))
     own = serving if isinstance(serving, Serving) else None
-    plan.check(own)
-    return ActorPool([recipe.make(args, kwargs) for _ in range(size)], recipe.concurrency, plan, own)
+    version.check(own)
+    return ActorPool(version.first_actors(size, own), recipe.concurrency, version, own)
 
 
 def get_actor(self: AnyView, name: str) -> Actor:

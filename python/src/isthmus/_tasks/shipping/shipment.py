@@ -9,7 +9,7 @@ import pickle
 import threading
 import weakref
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from isthmus_bridge.runtime.shipping import sessions
 from isthmus_bridge.runtime.shipping.folders import File
@@ -25,6 +25,14 @@ if TYPE_CHECKING:
 
 #: A flag of a setup: the task that contains this client has had the same, so tasks can run inside it.
 _IS_INHERITED: Final = 1
+
+
+class Code(NamedTuple):
+    """The files of a session after one of its restarts, or from its beginning."""
+
+    session: int
+    restart: int
+    files: Mapping[str, File]
 
 
 class Shipment:
@@ -83,6 +91,24 @@ class Shipment:
     def has_code(self) -> bool:
         """Whether files are shipped, or packages asked for."""
         return self._has_folder or bool(self.packages)
+
+    @property
+    def code(self) -> Code:
+        """The present files."""
+        with self._lock:
+            return Code(self._session, self._restarts, self.files)
+
+    def restart_with(self, code: Code, engine: Engine) -> int:
+        """The number of a restart after which this session had these files. It may have to send them."""
+        present = self.code
+        if code.session == present.session:
+            return code.restart
+        if code.files == present.files:
+            return present.restart
+        self.restart(engine, code.files)
+        number = self._restarts
+        self.restart(engine, present.files)
+        return number
 
     def begin(self, engine: Engine) -> None:
         """Send the first setup of a session, if it needs one. It must come before the initializer."""

@@ -1,0 +1,84 @@
+"""What the actors of a pool are made from."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import inspect
+import os
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from isthmus_bridge.tasks import actors
+
+from .._tasks.owner import engine_of
+from .._tasks.shipping.shipment import Code, of_engine
+from .creation import Recipe
+from .serving import Serving
+from .target import Target
+
+
+@dataclass
+class Version:
+    """All that an actor of a pool starts from. The variables and packages of a client never change."""
+
+    #: Checks another class with the settings and the options of the pool.
+    recipe_for: Callable[[Any], Recipe]
+    recipe: Recipe
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+    code: Code
+    #: The checksums of the modules that its actors have imported from files outside of installed packages.
+    modules: dict[str, int] = field(default_factory=dict)
+
+    def make(self) -> Target:
+        """Start an actor."""
+        return self.recipe.make(self.args, self.kwargs, self.code)
+
+    def first_actors(self, size: int, serving: Serving | None) -> list[Target]:
+        """Start the actors of a new pool, except those that another process has made for the same name."""
+        if serving is None or serving.name is None:
+            return [self.make() for _ in range(size)]
+        digest = self._digest()
+        recipes = [self.recipe.shared(f"{serving.name}-{number}", digest) for number in range(size)]
+        return [recipe.make(self.args, self.kwargs, self.code) for recipe in recipes]
+
+    def check(self, serving: Serving | None) -> None:
+        """Raise `AttributeError` if the class lacks a method that is to take batches."""
+        about = self.recipe.about
+        for method in serving.batching if serving else ():
+            if about.methods is not None and method not in about.methods and not method.startswith("_"):
+                raise actors.no_method(about.type, method, about.methods)
+
+    def _digest(self) -> str:
+        """It is the same in all processes of one program."""
+        constructor, source = self.recipe.constructor, ""
+        with contextlib.suppress(OSError, TypeError):
+            source = inspect.getsource(inspect.getmodule(actors.class_of(constructor) or constructor))  # type: ignore[arg-type]
+        bound = [getattr(constructor, name, None) for name in ("args", "keywords")]
+        arguments = _text([self.args, self.kwargs, bound])
+        whole = hashlib.blake2b(ascii((self.recipe.about.type, arguments, source)).encode(), digest_size=16)
+        for name, (content, _) in sorted(self.code.files.items()):
+            whole.update(b"%s\0%d\0%s" % (os.fsencode(name), len(content), content))
+        return whole.hexdigest()
+
+
+def _text(value: object) -> str:
+    """An argument by its content. Pickles differ between processes, as the order of a set does."""
+    if value is None or isinstance(value, (str, bytes, int, float, os.PathLike)):
+        return repr(value)
+    if isinstance(value, (list, tuple)):
+        return f"[{','.join(map(_text, value))}]"
+    if isinstance(value, (set, frozenset, dict)):
+        return f"{{{','.join(sorted(map(_text, value.items() if isinstance(value, dict) else value)))}}}"
+    if hasattr(value, "tobytes"):
+        return hashlib.blake2b(value.tobytes()).hexdigest()
+    # Records such as dataclasses and the models of pydantic.
+    names = getattr(type(value), "__dataclass_fields__", None) or getattr(type(value), "model_fields", ())
+    return type(value).__name__ + _text([getattr(value, name) for name in names])
+
+
+def present_code(client: Any) -> Code:
+    """The files that the tasks of a client get now."""
+    return of_engine[engine_of(client)].code

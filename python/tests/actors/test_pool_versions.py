@@ -1,0 +1,161 @@
+"""Which code the actors of a pool have, what the pool knows of them, and pools that processes share."""
+
+from __future__ import annotations
+
+import importlib
+import logging
+import math
+import os
+import signal
+import sys
+import uuid
+from functools import partial
+
+import pytest
+from kit.cluster import DEADLINE_SECONDS as WAIT
+from kit.cluster import eventually
+from pool_classes import Model
+
+import isthmus
+from isthmus import Serving
+from isthmus._actors.pool_handle import PoolHandle
+
+NET = """
+import functools, os
+@functools.cache
+def weights(path): return open(path).read()
+class Net:
+    def __init__(self, path): self.weights = weights(path)
+    def about(self): return {}, self.weights, os.getpid()
+    def choose(self, texts, labels): return [labels[len(text) % len(labels)] for text in texts]
+"""
+
+
+@pytest.fixture(scope="module")
+def client():
+    with isthmus.Client(slots=2) as made:
+        yield made
+
+
+@pytest.fixture
+def net(tmp_path, monkeypatch):
+    """A module that this process and embedded clusters import from its file, with weights beside it."""
+    (tmp_path / "net.py").write_text(NET.format(1))
+    (tmp_path / "weights").write_text("old")
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")
+    yield importlib.import_module("net")
+    del sys.modules["net"]
+
+
+def answers(pool):
+    return {actor.about().result(WAIT)[:2] for actor in pool.actors}
+
+
+def restart(client, pool):
+    """Kill the only actor, and return the answer of its successor."""
+    os.kill(pool.submit("about").result(WAIT)[-1], signal.SIGKILL)
+    eventually(lambda: any(one.restarts for one in client.actors()), "it restarts")
+    pool.ready(WAIT)
+    return pool.submit("about").result(WAIT)[:2]
+
+
+def test_actors_get_nothing_that_tasks_have_imported_or_cached(net, tmp_path, caplog):
+    path = str(tmp_path / "weights")
+    with isthmus.Client(slots=2) as own, own.actor_pool(net.Net, path, size=1, restarts=1) as pool:
+        pool.ready(WAIT)
+        assert set(own.map(net.weights, [path] * 50, chunksize=1)) == {"old"}
+        (tmp_path / "net.py").write_text(NET.format(22))
+        (tmp_path / "weights").write_text("new")
+        pool.replace(net.Net, path)
+        pool.resize(2)
+        assert answers(pool) == {(22, "new")}
+        pool.resize(1)
+        assert not caplog.records
+
+        # The file is not shipped, so the pool can only say that it has changed.
+        (tmp_path / "net.py").write_text(NET.format(333))
+        restart(own, pool)
+        eventually(lambda: "has started with another net than" in caplog.text, "the pool warns")
+
+
+def test_a_version_keeps_its_files_when_the_client_sends_others(net, tmp_path):
+    path = str(tmp_path / "weights")
+    with (
+        isthmus.Client(slots=2, py_modules=[tmp_path / "net.py"]) as own,
+        own.actor_pool(net.Net, path, size=1, restarts=1) as pool,
+    ):
+        pool.ready(WAIT)
+        (tmp_path / "net.py").write_text(NET.format(22))
+        own.restart_executors()
+        assert own.actor(net.Net, path).about().result(WAIT)[0] == 22
+        assert restart(own, pool) == (1, "old")
+        pool.resize(2)
+        assert answers(pool) == {(1, "old")}
+        pool.replace(net.Net, path)
+        assert answers(pool) == {(22, "old")}
+
+
+def test_bindings_do_not_join_lists_that_may_be_settings(net, tmp_path):
+    serving = Serving(batching={"choose": 8}, batch_wait=0.2)
+    with (
+        isthmus.Client(slots=1) as own,
+        own.actor_pool(net.Net, str(tmp_path / "weights"), size=1, serving=serving) as pool,
+    ):
+        choose = PoolHandle.of(pool).method("choose")
+        calls = [choose(["aa", "aaa"], labels) for labels in (["a", "b"], ["x", "y"], ["p", "q", "r"])]
+        assert own.gather(calls, WAIT) == [["a", "b"], ["x", "y"], ["r", "p"]]
+
+
+def test_a_pool_refuses_calls_if_batching_names_an_unknown_method(client):
+    # Only the actor knows the methods of what a function returns.
+    with client.actor_pool(lambda: Model(), size=1, serving=Serving(batching={"invrese": 8})) as pool:  # noqa: PLW0108
+        early = pool.submit("inverse", 2)
+        for wait in (pool.ready, early.result, pool.submit("inverse", 2).result):
+            with pytest.raises(AttributeError, match=r"no method 'invrese'; it has .*inverse"):
+                wait(WAIT)
+
+
+def test_a_pool_says_why_its_actor_is_not_ready_and_closes(client, tmp_path, caplog):
+    def load():
+        if (tmp_path / "broken").exists():
+            raise OSError("the share is gone")
+        return Model()
+
+    pool = client.actor_pool(load, size=1, restarts=math.inf, serving=Serving())
+    process = pool.submit("about").result(WAIT)[1]
+    pool.check_health()
+    (tmp_path / "broken").touch()
+    os.kill(process, signal.SIGKILL)
+    eventually(lambda: "OSError: the share is gone" in str(pool.status().problems), "it has the cause")
+    assert pool.status().ready == 0
+    with pytest.raises(isthmus.TaskRefused, match="the share is gone"):
+        pool.check_health()
+    waiting = pool.submit("about")
+    with caplog.at_level(logging.WARNING), pytest.raises(isthmus.ExecutorCrashed, match="the share is gone"):
+        pool.ready(WAIT)
+    pool.close()
+    assert "the share is gone" in str(waiting.exception(0))
+    assert "the share is gone" in caplog.text
+
+
+def test_a_pool_hears_of_an_actor_that_ends_while_idle(client):
+    with client.actor_pool(Model, size=1) as pool:
+        os.kill(pool.submit("about").result(WAIT)[1], signal.SIGKILL)
+        eventually(lambda: "has ended: ExecutorCrashed" in str(pool.status().problems), "it has the cause")
+
+
+def test_clients_share_the_actors_of_a_pool_with_a_name(client):
+    serving = Serving(batching={"inverse": 4}, name=f"models-{uuid.uuid4()}")
+    with isthmus.Client(client.address) as first, first.actor_pool(Model, 7, size=2, serving=serving) as pool:
+        pool.ready(WAIT)
+        shared = client.actor_pool(Model, 7, size=2, serving=serving)
+        assert shared.actors == pool.actors
+        with pytest.raises(isthmus.ActorExists, match="other arguments"):
+            client.actor_pool(Model, 8, size=2, serving=serving)
+        for change in (partial(pool.replace, Model, 8), partial(pool.resize, 1)):
+            with pytest.raises(TypeError, match="keeps its version and size"):
+                change()
+    assert shared.submit("inverse", 4).result(WAIT) == 0.25
+    shared.kill()
+    assert not client.actors()
