@@ -80,6 +80,7 @@ validation:
 nav:
   - Contents: index.md
   - Start:
+      - alternatives.md
       - install.md
       - quickstart.md
       - upgrading.md
@@ -146,7 +147,6 @@ nav:
       - api/integrations.md
       - api/errors.md
       - api/swift.md
-      - api/parity.md
   - Reference:
       - reference/commands.md
       - reference/limits.md
@@ -176,5 +176,4 @@ nav:
 # The three pages under "More" list these, which Tests/Tidy/test_contents.py checks.
 not_in_nav: |
   /graphs/
-  /performance/
   /internals/

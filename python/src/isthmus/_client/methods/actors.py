@@ -106,11 +106,11 @@ def actor_pool(
     from isthmus_bridge.tasks.actors import class_of
     from isthmus_bridge.values.hints.batching import marked_methods
 
-    from ..._actors.changes import Plan
     from ..._actors.creation import Settings
     from ..._actors.limits import POOL_SIZE_MAX
     from ..._actors.pool import ActorPool
     from ..._actors.serving import Serving
+    from ..._actors.version import Version, present_code
     from ..._services.handle import check_integer
 
     check_integer("size", size, 1, POOL_SIZE_MAX)
@@ -133,9 +133,9 @@ def actor_pool(
             raise TypeError(f"{min(changed)} is batched in only one of the two versions: make another pool")
         return recipe_of(self, other, settings)
 
-    plan = Plan(recipe_for, recipe, args, kwargs)
-    plan.check(own)
-    return ActorPool([recipe.make(args, kwargs) for _ in range(size)], recipe.concurrency, plan, own)
+    version = Version(recipe_for, recipe, args, kwargs, present_code(self))
+    version.check(own)
+    return ActorPool(version.first_actors(size, own), recipe.concurrency, version, own)
 
 
 def get_actor(self: AnyView, name: str) -> Actor:
