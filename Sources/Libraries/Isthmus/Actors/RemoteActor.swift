@@ -55,18 +55,19 @@ public struct RemoteActor: Sendable {
     /// - Parameters:
     ///   - encoder: has the name of the method, and its positional arguments.
     ///   - areLists: whether the arguments for a batched method are lists already.
-    ///   - listsAreColumns: whether each of these is known to have one element for each input.
+    ///   - isOneInput: whether each of these has the one element of one input. The value is then no list.
     nonisolated(nonsending) func submit(
         _ submission: MethodSubmission, _ options: TaskOptions, _ encoder: inout CallEncoder,
-        _ keywords: [String: any Encodable & Sendable], areLists: Bool, listsAreColumns: Bool = false
+        _ keywords: [String: any Encodable & Sendable], areLists: Bool, isOneInput: Bool = false
     ) async throws -> TaskHandle {
         if case .whole(let pool)? = pool {
             var kind = try pool.members.dispatcher.kind(of: submission.method, options)
-            if areLists, !listsAreColumns, kind.batchSize != nil, try encoder.listCount(keywords) > 1 {
+            if areLists, !isOneInput, kind.batchSize != nil, try encoder.listCount(keywords) > 1 {
                 // One of the lists may be a setting, such as the labels to choose from.
                 kind = CallKind(kind.method, kind.options, kind.call, batchSize: nil)
             }
-            let arguments = try encoder.finish(keywords, for: kind, areLists: areLists)
+            var arguments = try encoder.finish(keywords, for: kind, areLists: areLists)
+            if isOneInput { arguments.rows?.areLists = false }
             return try await pool.members.dispatcher.submit(kind, arguments)
         }
         let call = try encoder.finish(keywords: keywords)

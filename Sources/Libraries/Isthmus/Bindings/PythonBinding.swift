@@ -80,13 +80,14 @@ public struct PythonBinding {
     }
 
     nonisolated(nonsending) func result<Value: Decodable & Sendable>(
-        _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?
+        _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?, isOneInput: Bool = false
     ) async throws -> Value {
         let options = options ?? TaskOptions()
         let submission = try actor.submission(of: name, options)
         var encoder = CallEncoder(submission.function)
         for argument in try [name] + listed() { try encoder.append(argument) }
-        let handle = try await actor.submit(submission, options, &encoder, named(), areLists: true)
+        let handle = try await actor.submit(
+            submission, options, &encoder, named(), areLists: true, isOneInput: isOneInput)
         return try await RemoteTask<Value>(handle: handle).value
     }
 

@@ -12,7 +12,7 @@ struct BatchRows: Sendable {
     /// The names of the last columns.
     private let keywords: [NeutralValue]
     /// Whether the caller has passed lists, and so gets one.
-    let areLists: Bool
+    var areLists: Bool
     private(set) var count = 1
 
     init(_ positional: [NeutralValue], _ named: [NeutralPair], for kind: CallKind, areLists: Bool)
@@ -63,7 +63,7 @@ struct PoolArguments: Sendable {
     /// For a task that has only this call.
     let call: EncodedCall
     /// Nil if the method takes no batches.
-    let rows: BatchRows?
+    var rows: BatchRows?
 
     init(_ call: EncodedCall) { (self.call, rows) = (call, nil) }
 

@@ -78,8 +78,7 @@ extension PythonBinding {
     nonisolated(nonsending) public func element<Value: Decodable & Sendable, Instance>(
         _ type: Value.Type, in pool: TypedPool<Instance>, _ options: TaskOptions?
     ) async throws -> Value {
-        // The pool has checked that there is one result for each element.
-        try await result([Value].self, in: pool.actorPool.anyActor, options)[0]
+        try await result(type, in: pool.actorPool.anyActor, options, isOneInput: true)
     }
 
     /// Calls a generator of a pool.

@@ -6,9 +6,13 @@ import Testing
 /// Calls what the plugin has generated from python/pharmacy.py during this build.
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PluginTests {
     private let aspirin = Pharmacy.Dose(drug: "aspirin", milligrams: 100)
+    private let configuration = Client.Configuration.embedded(Pharmacy.self, slots: 1) {
+        $0.cluster.python = Build.python
+        $0.cluster.binary = Build.binary
+    }
 
     @Test func `Described calls take values and the handles of tasks`() async throws {
-        try await withClient(.embedded(Pharmacy.self, slots: 1)) { client in
+        try await withClient(configuration) { client in
             let first = try await client.submit(Pharmacy.prescribe(drug: "a", kilograms: 7, form: .syrup))
             let second = try await client.submit(Pharmacy.prescribe(drug: "b", kilograms: 3))
             let total = try await client.submit(Pharmacy.total(doses: [first, second]))
@@ -29,7 +33,7 @@ import Testing
     }
 
     @Test func `Each caller of a batched method gets the result of its own arguments`() async throws {
-        try await withClient(.embedded(Pharmacy.self, slots: 1)) { client in
+        try await withClient(configuration) { client in
             let pool = try await client.pool(Pharmacy.Labeller.make(shop: "a", size: 2), size: 1)
             try await withThrowingDiscardingTaskGroup { group in
                 for number in 0..<24 {
@@ -52,6 +56,18 @@ import Testing
             #expect(doses == [1, 2])
             try await pool.replace(with: Pharmacy.Labeller.make(shop: "b"))
             #expect(try await pool.ready_() == "b")
+        }
+    }
+
+    @Test(.needs(.packages("numpy"))) func `Each caller gets its part of an array`() async throws {
+        try await withClient(configuration) { client in
+            let scales = try await client.pool(Pharmacy.Scales.make(), size: 1)
+            let row = try await scales.rows(grams: 2)
+            let wide = try await scales.wide(row: row, times: 2)
+            let sum = try await scales.sums(row: row)
+            #expect(try row.elements(as: Double.self) == [2, -2])
+            #expect(try wide.elements(as: Double.self) == [2, -2, 2, -2])
+            #expect(sum == 4)
         }
     }
 }

@@ -6,8 +6,12 @@ import enum
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 import isthmus
+
+if TYPE_CHECKING:
+    import numpy as np
 
 #: The build cannot know this, and does not need to.
 _PROCESS = os.getpid()
@@ -72,3 +76,21 @@ class Labeller:
     def leaflet(self, drug: str) -> Iterator[Dose]:
         yield Dose(drug, 1)
         yield Dose(drug, 2)
+
+
+class Scales:
+    @isthmus.batched(8)
+    def rows(self, grams: list[float]) -> np.ndarray:
+        import numpy as np
+
+        return np.array([[one, -one] for one in grams])
+
+    @isthmus.batched(8)
+    def sums(self, row: list[np.ndarray]) -> list[float]:
+        return [abs(one).sum() for one in row]
+
+    @isthmus.batched(8)
+    def wide(self, row: list[np.ndarray], times: int) -> np.ndarray:
+        import numpy as np
+
+        return np.tile(np.stack(row), times)
