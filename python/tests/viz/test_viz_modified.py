@@ -38,6 +38,15 @@ def test_a_large_table_is_compared_too(rows, kind):
         scene.aggregate(4, 4)
 
 
+@pytest.mark.parametrize("other", [2, 449, 199_999])
+def test_two_rows_that_swap_their_values_are_noticed(other):
+    table = {"x": np.arange(200_000.0), "y": np.arange(200_000)}
+    scene = viz.points(table)
+    table["x"][[1, other]] = table["x"][[other, 1]]
+    with pytest.warns(UserWarning, match="has been modified"):
+        scene.aggregate(4, 4)
+
+
 @pytest.mark.parametrize(("name", "value"), [("x", 100.0), ("kind", "bus")])
 def test_a_modified_frame_keeps_its_picture_or_is_reported(name, value):
     frame = pd.DataFrame(columns() | {"kind": pd.Categorical(["bus", "bus", "car", "car"])})

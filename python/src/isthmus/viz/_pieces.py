@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -159,12 +160,20 @@ class Piece:
 
 
 def _checksum(column: NDArray[Any]) -> int:
-    """A CRC of all rows would take half as long as drawing them, and their sum alone ignores their order."""
+    """A checksum of all rows. A CRC of them would take half as long as drawing them.
+
+    So the rows are laid out as a matrix, and summed in both directions. A changed row changes two sums, and
+    so do two rows that swap their values. The sample shows changes of whole ranges, which might cancel out.
+    """
     sample = zlib.crc32(column[:: len(column) // limits.COMPARED_ROWS_MAX + 1].tobytes())
     if column.dtype.kind not in "biufmM" or column.itemsize not in {1, 2, 4, 8}:
-        return sample
+        return zlib.crc32(column.tobytes())
     bits = column.view(f"u{column.itemsize}")
-    return int(bits.sum(dtype=bits.dtype)) << 32 | sample
+    width = math.isqrt(len(bits)) + 1
+    whole = len(bits) - len(bits) % width
+    matrix = bits[:whole].reshape(-1, width)
+    sums = [matrix.sum(axis, dtype=bits.dtype) for axis in (0, 1)]
+    return zlib.crc32(np.concatenate([*sums, bits[whole:]]).tobytes(), sample)
 
 
 def survey(piece: Piece) -> Survey:
