@@ -27,7 +27,7 @@ SERVER_GUIDE = ROOT / "docs/guides/swift-service.md"
 PLUGIN_COMMAND = ROOT / "bridge/src/isthmus_bridge/bindings/building/command.py"
 IMPORT = re.compile(r"^import (\w+)", re.MULTILINE)
 #: For a block without imports. A block that shows imports has to show all that it needs.
-USUAL_IMPORTS = ["Foundation", "Hummingbird", "IsthmusEmbedded", "IsthmusGraph", "Metrics"]
+USUAL_IMPORTS = ["Foundation", "Hummingbird", "IsthmusEmbedded", "IsthmusGraph", "Logging", "Metrics"]
 #: The guide to bindings adds these to its shop.py in comments only.
 REST_OF_SHOP = """
 from collections.abc import Iterator
