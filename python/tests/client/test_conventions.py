@@ -22,7 +22,7 @@ from isthmus.options import Options, TaskOptions
 #: Calls without an `_async` form, by the reason. Those of a `TaskView` count as the client's.
 WITHOUT_FORM = {
     "it waits for no answer": """
-        command current get_client get_devices get_task swift task *.options Actor.method Client.cancel_all
+        batched command current get_client get_devices get_task swift task *.options Actor.method Client.cancel_all
         Client.counter Client.event Client.lock Client.semaphore Client.restart_executors Queue.consume
         ActorPool.status Client.job Client.as_dask_default Message.context NodeInfo.capacity
         TaskFunction.captured TaskFunction.decorated TaskFunction.delayed TaskFunction.importable
