@@ -22,11 +22,12 @@ from isthmus.options import Options, TaskOptions
 #: Calls without an `_async` form, by the reason. Those of a `TaskView` count as the client's.
 WITHOUT_FORM = {
     "it waits for no answer": """
-        batched command current get_client get_devices get_task swift task *.options Actor.method Client.cancel_all
+        command current get_client get_devices get_task swift task *.options Actor.method Client.cancel_all
         Client.counter Client.event Client.lock Client.semaphore Client.restart_executors Queue.consume
         ActorPool.status Client.job Client.as_dask_default Message.context NodeInfo.capacity
         TaskFunction.captured TaskFunction.decorated TaskFunction.delayed TaskFunction.importable
         TaskFunction.merged_options TaskFunction.reduce_by_value Client.find_jobs Client.get_schedule""",
+    "it only marks a method": "batched",
     "it only submits": "*.stream ActorPool.submit Client.actor_pool Client.compute Client.persist",
     "a future is awaited": "Future.* Confirmation.* output show_output Message.ack Message.nack Queue.ack",
     "it is for a library that blocks": "choose_client dask_get Client.dask_get progress",
