@@ -93,6 +93,7 @@ class _Plan:
         self.builders: dict[str, tuple[Builder, str, bool]] = {}
         #: For the parameters that have builders, the types of scalars that are exactly what the hint names.
         self.scalars: dict[str, list[type]] = {}
+        self.positional_names = [one.name for one in self.positional]
 
     def builder(self, parameter: Parameter) -> tuple[Builder, str, bool]:
         """The builder, the place, and whether it is for all keywords together."""
@@ -122,9 +123,24 @@ class _Plan:
         builder, place, _ = self.builder(parameter)
         return _built(builder, value, place + step)
 
+    def has_only_exact_scalars(self, given: int, args: Sequence[Any], kwargs: dict[str, Any]) -> bool:
+        """Then nothing has to be built, which would take a twentieth of a short call of an actor."""
+        names, scalars = self.positional_names, self.scalars
+        if given + len(args) > len(names):
+            return False
+        for place, value in enumerate(args, given):
+            if type(value) not in scalars.get(names[place], ()):
+                return False
+        for name, value in kwargs.items():
+            if name not in self.named or type(value) not in scalars.get(name, ()):
+                return False
+        return True
+
     def bind(
         self, given: int, args: Sequence[Any], kwargs: dict[str, Any]
     ) -> tuple[Sequence[Any], dict[str, Any]]:
+        if self.has_only_exact_scalars(given, args, kwargs):
+            return args, kwargs
         built = list(map(self.one, self.positional[given:], args))
         if len(built) < len(args):
             built += [
