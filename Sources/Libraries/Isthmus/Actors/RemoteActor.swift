@@ -55,13 +55,19 @@ public struct RemoteActor: Sendable {
     /// - Parameters:
     ///   - encoder: has the name of the method, and its positional arguments.
     ///   - areLists: whether the arguments for a batched method are lists already.
+    ///   - isOneInput: whether each of these has the one element of one input. The value is then no list.
     nonisolated(nonsending) func submit(
         _ submission: MethodSubmission, _ options: TaskOptions, _ encoder: inout CallEncoder,
-        _ keywords: [String: any Encodable & Sendable], areLists: Bool
+        _ keywords: [String: any Encodable & Sendable], areLists: Bool, isOneInput: Bool = false
     ) async throws -> TaskHandle {
         if case .whole(let pool)? = pool {
-            let kind = try pool.members.dispatcher.kind(of: submission.method, options)
-            let arguments = try encoder.finish(keywords, for: kind, areLists: areLists)
+            var kind = try pool.members.dispatcher.kind(of: submission.method, options)
+            if areLists, !isOneInput, kind.batchSize != nil, try encoder.listCount(keywords) > 1 {
+                // One of the lists may be a setting, such as the labels to choose from.
+                kind = CallKind(kind.method, kind.options, kind.call, batchSize: nil)
+            }
+            var arguments = try encoder.finish(keywords, for: kind, areLists: areLists)
+            if isOneInput { arguments.rows?.areLists = false }
             return try await pool.members.dispatcher.submit(kind, arguments)
         }
         let call = try encoder.finish(keywords: keywords)
@@ -159,6 +165,8 @@ public struct RemoteActor: Sendable {
                 "a call runs in the executor of its actor, so it has no resources, placement, mode or "
                     + "concurrency of its own: give them in the ActorOptions")
         }
+        // An actor that this process has made usually lasts only as long as the cached call that uses it.
+        if host == nil, pool == nil { CachedCall.observeRead?("calls the actor \(about.type)") }
         var options = options
         options.role = .call(actor: id)
         options.isIdempotent = options.isIdempotent && about.repeatsCalls

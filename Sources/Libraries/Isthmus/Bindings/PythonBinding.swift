@@ -80,13 +80,14 @@ public struct PythonBinding {
     }
 
     nonisolated(nonsending) func result<Value: Decodable & Sendable>(
-        _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?
+        _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?, isOneInput: Bool = false
     ) async throws -> Value {
         let options = options ?? TaskOptions()
         let submission = try actor.submission(of: name, options)
         var encoder = CallEncoder(submission.function)
         for argument in try [name] + listed() { try encoder.append(argument) }
-        let handle = try await actor.submit(submission, options, &encoder, named(), areLists: true)
+        let handle = try await actor.submit(
+            submission, options, &encoder, named(), areLists: true, isOneInput: isOneInput)
         return try await RemoteTask<Value>(handle: handle).value
     }
 
@@ -165,7 +166,7 @@ public struct PythonBinding {
         return try await client.createActor(constructor, encoded(for: constructor), options)
     }
 
-    private func function(in module: String) -> TaskFunction { .python("\(module):\(name)", hints: true) }
+    func function(in module: String) -> TaskFunction { .python("\(module):\(name)", hints: true) }
 
     nonisolated(nonsending) private func submit<Value: Decodable & Sendable>(
         _ function: TaskFunction, _ client: Client, _ options: TaskOptions
@@ -182,9 +183,9 @@ public struct PythonBinding {
         return try encoder.finish(keywords: named())
     }
 
-    private func listed() throws -> [any Encodable] { try positional.map { try Self.typed($0) } }
+    func listed() throws(IsthmusError) -> [any Encodable & Sendable] { try positional.map(Self.typed) }
 
-    private func named() throws -> [String: any Encodable & Sendable] {
+    func named() throws(IsthmusError) -> [String: any Encodable & Sendable] {
         var named: [String: any Encodable & Sendable] = [:]
         for (keyword, value) in keywords
         where named.updateValue(try Self.typed(value), forKey: keyword) != nil {
@@ -193,8 +194,8 @@ public struct PythonBinding {
         return named
     }
 
-    private static func typed(_ value: Any?) throws -> any Encodable & Sendable {
-        if let argument = value as? TaskArgument { return argument }
+    private static func typed(_ value: Any?) throws(IsthmusError) -> any Encodable & Sendable {
+        if let argument = value as? TaskArgument { return argument.content }
         if value is Omitted { return Omitted() }
         throw IsthmusError.argumentNotEncodable(
             path: "", problem: "only an interpreter takes arguments of any type")

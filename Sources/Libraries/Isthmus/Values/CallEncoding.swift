@@ -39,6 +39,12 @@ struct CallEncoder {
     }
 
     mutating func append(_ argument: some Encodable) throws(IsthmusError) {
+        // Comparing types is faster than casts that fail.
+        if type(of: argument) == BoundArguments.self, let bound = argument as? BoundArguments {
+            if let problem = bound.problem { throw problem }
+            for argument in bound.positional { try append(argument) }
+            return
+        }
         positional.append(try encode(argument, "argument \(positional.count + 1)"))
     }
 
@@ -53,6 +59,13 @@ struct CallEncoder {
         _ keywords: [String: any Encodable & Sendable], for kind: CallKind, areLists: Bool = false
     ) throws(IsthmusError) -> PoolArguments {
         try PoolArguments(positional, try named(keywords), dependencies, for: kind, areLists: areLists)
+    }
+
+    /// How many of the arguments are lists.
+    func listCount(_ keywords: [String: any Encodable & Sendable]) throws(IsthmusError) -> Int {
+        (positional + (try named(keywords)).map(\.value)).count {
+            if case .array = $0 { true } else { false }
+        }
     }
 
     private func named(_ keywords: [String: any Encodable & Sendable]) throws(IsthmusError) -> [NeutralPair] {

@@ -90,12 +90,18 @@ extension WorkerLoop {
         case DebugMessage.service: try take(fromScheduler: try DebugMessage(decoding: message.bytes))
         case PackageEnvironments.service: packages.reportProgress(true)
         case AccessNote.service, ExecutorRestarts.service:
-            try executors.take(message, actors: core.actorCount, over: link.outgoing, now: now) { executor in
+            try executors.take(message, actors: core.actorCount, over: link.outgoing, parts: parts, now: now)
+            { executor in
                 absorb(.executorOutdated(executor))
                 return core.isOutdated(executor)
             }
         case OrderlyEnd.actorService:
-            let actor = TaskID(String(decoding: message.bytes, as: UTF8.self))
+            let words = String(decoding: message.bytes, as: UTF8.self).split(separator: " ")
+            let actor = words.first.flatMap { TaskID(String($0)) }
+            if let actor, words.count == 2 {
+                nextActor = UInt64(words[1]).map { (actor, $0) }
+                return
+            }
             let attempt = core.heldAttempts().last { $0.id.task == actor }?.id
             if let executor = attempt.flatMap({ core.executor(running: $0) }) {
                 executors[executor]?.isHurried = true

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -97,8 +98,7 @@ class Piece:
             column = table[name]
             column = getattr(getattr(column, "array", column), "codes", column)
             if isinstance(getattr(column, "dtype", None), np.dtype):
-                step = len(column) // limits.COMPARED_ROWS_MAX + 1
-                found[name] = zlib.crc32(np.asarray(column)[::step].tobytes())
+                found[name] = _checksum(np.asarray(column))
         return found
 
     def modified_columns(self) -> list[Any]:
@@ -157,6 +157,23 @@ class Piece:
         stored = 0 if self.is_file else tables.bytes_of(table)
         extent = Extent(len(part), part.bounds(), stored, cores=machine.cores())
         return Survey(extent, sizes, is_declared, times), part
+
+
+def _checksum(column: NDArray[Any]) -> int:
+    """A checksum of all rows. A CRC of them would take half as long as drawing them.
+
+    So the rows are laid out as a matrix, and summed in both directions. A changed row changes two sums, and
+    so do two rows that swap their values. The sample shows changes of whole ranges, which might cancel out.
+    """
+    sample = zlib.crc32(column[:: len(column) // limits.COMPARED_ROWS_MAX + 1].tobytes())
+    if column.dtype.kind not in "biufmM" or column.itemsize not in {1, 2, 4, 8}:
+        return zlib.crc32(column.tobytes())
+    bits = column.view(f"u{column.itemsize}")
+    width = math.isqrt(len(bits)) + 1
+    whole = len(bits) - len(bits) % width
+    matrix = bits[:whole].reshape(-1, width)
+    sums = [matrix.sum(axis, dtype=bits.dtype) for axis in (0, 1)]
+    return zlib.crc32(np.concatenate([*sums, bits[whole:]]).tobytes(), sample)
 
 
 def survey(piece: Piece) -> Survey:
