@@ -147,6 +147,7 @@ PARTS = [
     # Its figures change only with the protocol, so a run that is cut short loses least by it.
     Part("gossip", "Gossip", 150, ["benchmarks.gossip"]),
     Part("regret", "The choice of a backend", 300, ["benchmarks.regret"], is_usual=False),
+    Part("jobs", "Short and waiting jobs", 360, ["benchmarks.jobs"], is_usual=False),
     Part("failed_jobs", "Many failed jobs", 240, ["benchmarks.failed_jobs"], is_usual=False),
     Part("history", "The monitor's memory", 120, ["benchmarks.monitoring memory"], is_usual=False),
     Part("pretrained", "A pretrained model", 120, ["benchmarks.ml_batches --pretrained"], is_usual=False),
