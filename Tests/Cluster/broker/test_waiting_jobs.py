@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from datetime import datetime, timedelta, timezone
 
@@ -182,6 +183,34 @@ def test_ticks_that_have_piled_up_do_not_run_after_the_schedule_stops(shared, cl
     assert client.enqueue(abs, -1, priority=-10).result(SECONDS) == 1
     assert lines(log) == []
     client.unschedule(how)
+
+
+def test_a_job_that_kills_a_shared_executor_fails_alone(client, tmp_path):
+    def work(number):
+        tasks.append(tmp_path / "log", str(number))
+        while len(set(lines(tmp_path / "log"))) < 4:
+            time.sleep(0.01)
+        return number or os._exit(1)
+
+    poison, *others = [client.enqueue(work, number, mode="thread", concurrency=4) for number in range(4)]
+    assert [job.result(SECONDS) for job in others] == [1, 2, 3]
+    with pytest.raises(isthmus.ExecutorCrashed):
+        poison.result(SECONDS)
+
+
+def test_a_job_that_cannot_be_loaded_is_retried_on_another_worker(cluster):
+    class Order:
+        def __reduce__(self):
+            return eval, ("__import__('os').environ['DEPLOYED']",)
+
+    start(cluster)
+    cluster.worker(name="old", slots=4)
+    cluster.environment["DEPLOYED"] = "yes"
+    cluster.worker(name="new")
+    client = cluster.client()
+    jobs = [client.enqueue(str, Order(), retries=1) for _ in range(8)]
+    assert [job.result(SECONDS) for job in jobs] == ["yes"] * 8
+    assert any(job.details().errors for job in jobs)
 
 
 def test_a_snooze_uses_up_no_attempt(shared, client, tmp_path):
