@@ -62,7 +62,7 @@ test-celery: setup-tests build ## run Celery's own integration tests on Isthmus
 	@.venv/bin/python dev/celery_suite/run.py
 
 test-long: test-samples test-oldest test-release test-celery fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (many hours)
-	@LONG=1 dev/test.sh full
+	@LONG=1 ISTHMUS_POOL_SEEDS=100 dev/test.sh full
 	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 -m "long or not long" python/tests/engines/dask/test_dask.py
 	@ISTHMUS_EDIT_SEEDS=60 .venv/bin/python -m pytest -q -m "long or not long" python/tests/client/test_cached_tasks_random_edits.py
 

@@ -506,7 +506,7 @@ folder(
             "IsthmusTests",
             [
                 "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", "MetricStore", argumentParser,
-                logging, coreMetrics,
+                "IsthmusLifecycle", logging, coreMetrics,
             ])
     ])
 
