@@ -84,3 +84,29 @@ def test_a_pickle_brings_the_source_of_its_classes():
     program = "import pickle, sys; a, b = pickle.load(sys.stdin.buffer); print(a is b, len(a.f()))"
     data = pickling.dump_by_value([made, made])
     assert subprocess.check_output([sys.executable, "-c", program], input=data) == b"True 4\n"
+
+
+TENSORS = """
+import sys
+sys.path.append(f"{sys.prefix}/torch")
+import torch
+from isthmus_bridge.values import neutral
+from isthmus_bridge.values.both_forms import load_result, result_pieces
+
+rows = torch.arange(6.0, requires_grad=True).reshape(2, 3)
+for tensor in (rows, rows.T, rows.bfloat16(), rows.long()):
+    value = [tensor.detach(), {"score": tensor.detach()[0, 1]}]
+    whole, fields = neutral.unpack(neutral.pack([tensor, value[1]]))
+    assert (whole.tolist(), fields["score"]) == (tensor.tolist(), tensor[0, 1].item())
+    kept = load_result(memoryview(bytearray().join(result_pieces(value))))[0]
+    assert kept.dtype == tensor.dtype and torch.equal(kept, tensor)
+try:
+    sys.exit(repr(neutral.pack(rows.to_sparse())))
+except neutral.NeutralError as error:
+    assert "no array of NumPy" in str(error), error
+"""
+
+
+@pytest.mark.needs("torch")
+def test_a_tensor_is_an_array_for_swift_and_stays_a_tensor_for_python():
+    subprocess.run([sys.executable, "-c", TENSORS], check=True)

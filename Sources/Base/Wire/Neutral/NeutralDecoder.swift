@@ -73,6 +73,9 @@ struct NeutralReader: Decoder, SingleValueDecodingContainer {
         if let own = type as? any DecodableDictionary.Type, let made = try own.init(reading: self) as? T {
             return made
         }
+        if case .bytes(let bytes) = value, isByteBuffer(type) {
+            return try T(from: NeutralReader(value: .string(base64(of: bytes.array)), codingPath: codingPath))
+        }
         // The recursion ends even for recursive types, because decoding has bounded the depth of the value.
         let made = try T(from: self)
         ForwardingWrappers.check(made, readFrom: value)

@@ -164,6 +164,9 @@ final class NeutralNode {
         }
         let node = NeutralNode(path: path, dependencies)
         try value.encode(to: node)
+        if case .leaf(.string(let text)) = node.content, isByteBuffer(T.self) {
+            return .leaf(.bytes(bytes(ofBase64: text)))
+        }
         ForwardingWrappers.check(value, writtenTo: node)
         return .node(node)
     }

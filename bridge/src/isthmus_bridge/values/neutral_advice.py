@@ -18,7 +18,6 @@ _BY_CLASS: Final = {
     "datetime.time": "pass its `isoformat()`, or combine it with a date and a time zone",
     "polars.LazyFrame": "call its `collect()` first",
     "pyarrow.Scalar": "call its `as_py()`",
-    "torch.Tensor": "convert it with `.detach().cpu().numpy()`",
     "xarray.DataArray": "pass its `values`",
     "xarray.Dataset": "convert it with `to_dataframe()`",
 }

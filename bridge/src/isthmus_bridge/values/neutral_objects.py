@@ -34,10 +34,20 @@ def plain(value: Any) -> Any:
         return duration(microseconds * 10**12 + getattr(value, "nanoseconds", 0) * 10**9)
     if isinstance(value, PurePath):
         return Labelled(str(value), lambda: {"path": True})
-    for convert in (_record, _collection):
+    for convert in (_tensor, _record, _collection):
         if (found := convert(value)) is not UNKNOWN:
             return found
     return neutral_frames.plain(value)
+
+
+def _tensor(value: Any) -> Any:
+    if not issubclass(type(value), getattr(sys.modules.get("torch"), "Tensor", ())):
+        return UNKNOWN
+    try:
+        # NumPy lacks this type, and float32 has all its values.
+        return (value.float() if str(value.dtype) == "torch.bfloat16" else value).numpy(force=True)
+    except (TypeError, RuntimeError) as error:
+        raise ValueError(f"this tensor is no array of NumPy: {error}") from None
 
 
 def _record(value: Any) -> Any:

@@ -13,14 +13,14 @@ from typing import Any
 from isthmus_bridge.executors.objects import table
 from isthmus_bridge.executors.objects.limits import RANGE_LENGTH_MAX, SMALL_PARTS_MAX
 from isthmus_bridge.tasks import endings
-from isthmus_bridge.values import neutral
+from isthmus_bridge.values import neutral, neutral_objects
 from isthmus_bridge.values.neutral_tags import UNKNOWN, Labelled
 
 
 def reply(value: Any) -> Any:
     """The reply with a copy of the value."""
     if _is_a(value, "torch", "Tensor"):
-        value = _plain(value)
+        value = neutral_objects.plain(value)
     numpy = sys.modules.get("numpy")
     if numpy is not None and type(value) is numpy.ndarray and value.dtype.kind in "biufc":
         # The executor aligns a large array, and copies it only once.
@@ -38,9 +38,6 @@ def _is_a(value: Any, module: str, name: str) -> bool:
 
 
 def _plain(value: Any) -> Any:
-    if _is_a(value, "torch", "Tensor"):
-        # NumPy lacks this type, and float32 has all its values.
-        return (value.float() if value.dtype == sys.modules["torch"].bfloat16 else value).numpy(force=True)
     if _is_a(value, "pandas", "Timestamp") and value.tz is None:
         # As in the column that it comes from.
         return value.to_datetime64()
