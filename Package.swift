@@ -299,11 +299,12 @@ folder(
 folder(
     "Sources/Libraries",
     [
+        ours("PoolCore", ["TaskModel"]),
         ours(
             "Isthmus",
             [
                 "SessionTransport", "ExecutorRuntime", "Wire", "TaskModel", "ZeroMQ", "Posix", "CacheCore",
-                "CacheWire", "ChunkTransport", "MetricReports", coreMetrics, logging,
+                "CacheWire", "ChunkTransport", "MetricReports", "PoolCore", coreMetrics, logging,
             ]),
         ours("IsthmusRedis", ["Isthmus", "RedisStore", "TaskModel"]),
         ours("IsthmusTracing", ["Isthmus", tracing]),
@@ -491,7 +492,7 @@ folder(
             "ControlServerTests",
             [
                 "ControlServer", "ControlAPI", "SchedulerServer", "MetricStore", "TaskModel", logging,
-                coreMetrics, lifecycle, grpcCore, protobuf,
+                coreMetrics, lifecycle, grpcCore, protobuf, "Wire", nioCore,
             ],
             exclude: ["Certificates"]),
         tests("MonitorStateTests", ["MonitorState", "MetricStore", "SettingsFile", "TaskModel"]),
@@ -502,6 +503,7 @@ folder(
 folder(
     "Tests/Swift/Libraries",
     [
+        tests("PoolCoreTests", ["PoolCore", "TaskModel", "TestSupport"], exclude: ["Scenarios"]),
         tests(
             "IsthmusTests",
             [

@@ -17,6 +17,7 @@ LINES_PER_FUNCTION_MAX = 70
 
 #: These targets contain the state machines, without IO. They may only import TaskModel.
 CORES = {"SessionCore", "SchedulerCore", "WorkerCore", "ObjectCore", "ScalingCore", "GossipCore", "CacheCore"}
+CORES |= {"PoolCore"}
 #: C modules, and the only Swift target that may import each of them.
 C_WRAPPERS = {
     "CZeroMQ": "ZeroMQ",

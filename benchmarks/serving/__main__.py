@@ -8,13 +8,14 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from importlib.util import find_spec
 from pathlib import Path
 
 from isthmus._client.embedded import find_binary
 
 from ..rows import Row
-from . import pools, services
+from . import pools, rules, services
 from .models import Empty, Layers, MiniLM, Model, Sleeping
 from .turns import Settings
 
@@ -27,6 +28,8 @@ MEASUREMENTS: dict[str, tuple[Callable[[type[Model], Settings], Iterator[Row]], 
     "overload-sleeping": (services.measure_overload, Sleeping),
     "http-minilm": (services.measure_callers, MiniLM),
     "overload-minilm": (services.measure_overload, MiniLM),
+    "rules": (rules.measure, Layers),
+    "rules-minilm": (rules.measure, MiniLM),
 }
 SIDES = ["swift", "python", "peer"]
 #: Each process computes with one thread, and ONNX Runtime reports to nobody.
@@ -68,7 +71,8 @@ def main() -> None:
     )
     chosen = [MEASUREMENTS[name] for name in options.measurements]
     for measure, model in chosen:
-        if problem := missing(model, settings, is_http=measure is not pools.measure):
+        needed = replace(settings, sides=["python"]) if measure is rules.measure else settings
+        if problem := missing(model, needed, is_http=measure not in (pools.measure, rules.measure)):
             parser.error(problem)
     path = os.pathsep.join(filter(None, [os.environ.get("PYTHONPATH"), str(ROOT)]))
     os.environ |= ENVIRONMENT | {"PYTHONPATH": path, "ISTHMUS_BINARY": str(binary)}

@@ -157,4 +157,11 @@ PARTS = [
         ["benchmarks.serving http-minilm --turns 15", "benchmarks.serving overload-minilm"],
         is_usual=False,
     ),
+    Part(
+        "pool_rules",
+        "The rules of a pool's queue",
+        180,
+        ["benchmarks.serving rules rules-minilm --turns 15"],
+        is_usual=False,
+    ),
 ]

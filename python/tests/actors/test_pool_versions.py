@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import importlib
+import json
 import logging
 import math
 import os
 import signal
+import subprocess
 import sys
 import uuid
 from functools import partial
+from subprocess import PIPE
 
+import numpy as np
 import pytest
 from kit.cluster import DEADLINE_SECONDS as WAIT
 from kit.cluster import eventually
@@ -96,6 +101,27 @@ def test_a_version_keeps_its_files_when_the_client_sends_others(net, tmp_path):
         assert answers(pool) == {(22, "old")}
 
 
+def test_resize_adds_actors_of_the_same_version_after_the_program_has_changed_its_values(client, caplog):
+    factor, weights = 2, np.ones(100_000)
+
+    class Scaled:
+        def __init__(self, settings, weights, offset):
+            self.loop = asyncio.get_running_loop()
+            self.value = factor * settings["base"] * weights.sum() + offset
+            weights[0] = 0
+
+        async def about(self):
+            return (self.value,)
+
+    settings = {"base": 3}
+    with client.actor_pool(Scaled, settings, weights, offset=client.put(1), size=1) as pool:
+        pool.ready(WAIT)
+        factor, settings["base"], weights[:] = 20, 30, 10
+        pool.resize(2)
+        assert answers(pool) == {(600_001,)}
+    assert not caplog.records
+
+
 def test_bindings_do_not_join_lists_that_may_be_settings(net, tmp_path):
     serving = Serving(batching={"choose": 8}, batch_wait=0.2)
     with (
@@ -109,7 +135,7 @@ def test_bindings_do_not_join_lists_that_may_be_settings(net, tmp_path):
 
 def test_a_pool_refuses_calls_if_batching_names_an_unknown_method(client):
     # Only the actor knows the methods of what a function returns.
-    with client.actor_pool(lambda: Model(), size=1, serving=Serving(batching={"invrese": 8})) as pool:  # noqa: PLW0108
+    with client.actor_pool(lambda: Model(), size=1, serving=Serving(batching={"invrese": 8})) as pool:
         early = pool.submit("inverse", 2)
         for wait in (pool.ready, early.result, pool.submit("inverse", 2).result):
             with pytest.raises(AttributeError, match=r"no method 'invrese'; it has .*inverse"):
@@ -159,3 +185,14 @@ def test_clients_share_the_actors_of_a_pool_with_a_name(client):
     assert shared.submit("inverse", 4).result(WAIT) == 0.25
     shared.kill()
     assert not client.actors()
+
+
+def test_an_embedded_cluster_that_ends_does_not_report_its_actors_as_lost(tmp_path):
+    command = [sys.executable, "-m", "isthmus", "up", "--embedded", "--directory", tmp_path / "up"]
+    with (
+        subprocess.Popen(command, stdin=PIPE, stdout=PIPE, stderr=PIPE, text=True) as cluster,
+        isthmus.Client(json.loads(cluster.stdout.readline())["address"]) as own,
+    ):
+        own.actor_pool(list, size=2).ready(WAIT)
+        # The goodbye of a client that closes may come as late as that of this one.
+        assert cluster.communicate(timeout=WAIT)[1] == ""

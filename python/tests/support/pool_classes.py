@@ -69,3 +69,8 @@ class Keywords:
 
     def all(self):
         return self.given
+
+
+class Unreadable:
+    def __reduce__(self):
+        return int, ("no number",)

@@ -136,7 +136,7 @@ public struct PythonBinding {
         in actor: RemoteActor, _ options: TaskOptions?
     ) async throws -> RemoteStream<Item> {
         try await actor.startStream(
-            name, listed(), named(), resumes: false, options: options ?? TaskOptions())
+            name, listed(), named(), resumes: nil, options: options ?? TaskOptions())
     }
 
     /// Calls a generator of an object. Each item is made when it is asked for.

@@ -109,7 +109,7 @@ public struct ActorPool: Sendable {
     nonisolated(nonsending) public func stream<each Argument: Encodable, Item: Decodable & Sendable>(
         _ method: String, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], as type: Item.Type = Item.self,
-        resumes: Bool = false, options: TaskOptions = TaskOptions()
+        resumes: Bool? = nil, options: TaskOptions = TaskOptions()
     ) async throws -> RemoteStream<Item> {
         var listed: [any Encodable] = []
         for argument in repeat each arguments { listed.append(argument) }

@@ -46,6 +46,25 @@ struct BatchRows: Sendable {
         columns.count == other.columns.count && keywords == other.keywords && settings == other.settings
     }
 
+    /// It fits the same calls, and keeps none of the inputs.
+    var shape: BatchRows {
+        var shape = self
+        shape.columns = columns.map { _ in [] }
+        return shape
+    }
+
+    /// Puts values in the places of the tasks among the arguments.
+    fileprivate mutating func insert(_ values: [NeutralValue]) {
+        func filled(_ value: NeutralValue) -> NeutralValue {
+            if case .dependency(let index) = value { return values[Int(index)] }
+            if case .array(let elements) = value { return .array(elements.map(filled)) }
+            guard case .map(let pairs) = value else { return value }
+            return .map(pairs.map { NeutralPair(filled($0.key), filled($0.value)) })
+        }
+        columns = columns.map { $0.map(filled) }
+        settings = settings.mapValues(filled)
+    }
+
     mutating func append(_ other: BatchRows) {
         for place in columns.indices { columns[place] += other.columns[place] }
         count += other.count
@@ -61,9 +80,9 @@ struct BatchRows: Sendable {
 /// The arguments of a pool's call.
 struct PoolArguments: Sendable {
     /// For a task that has only this call.
-    let call: EncodedCall
+    private(set) var call: EncodedCall
     /// Nil if the method takes no batches.
-    let rows: BatchRows?
+    private(set) var rows: BatchRows?
 
     init(_ call: EncodedCall) { (self.call, rows) = (call, nil) }
 
@@ -77,6 +96,27 @@ struct PoolArguments: Sendable {
             ? nil : try BatchRows(Array(positional.dropFirst()), named, for: kind, areLists: areLists)
         let arguments = rows?.arguments(of: kind.method) ?? .call(positional, named)
         call = try EncodedCall(arguments, dependencies, for: kind.call.function.kind)
+    }
+
+    /// A caller's part of another batch is in this process. As a value it can join a batch; a task cannot.
+    nonisolated(nonsending) func withSharesInserted(for kind: CallKind) async throws -> PoolArguments {
+        guard var rows, !call.dependencies.isEmpty else { return self }
+        var values: [NeutralValue] = []
+        for dependency in call.dependencies {
+            guard case .task(let handle) = dependency, handle.ticket?.call.kind.batchSize != nil else {
+                return self
+            }
+            await handle.session.lendingSlot { await handle.entry.ended() }
+            try Task.checkCancellation()
+            guard let share = handle.entry.end?.outcome?.share else { return self }
+            values.append(share.value)
+        }
+        rows.insert(values)
+        var filled = self
+        filled.rows = rows
+        filled.call = try EncodedCall(
+            rows.arguments(of: kind.method), NeutralDependencies(), for: kind.call.function.kind)
+        return filled
     }
 }
 

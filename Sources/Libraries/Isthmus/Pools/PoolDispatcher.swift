@@ -4,6 +4,7 @@
 // whatever may run other code waits in `Effects` until it is free again.
 
 import CoreMetrics
+import PoolCore
 import Posix
 import Synchronization
 import TaskModel
@@ -44,6 +45,7 @@ final class PoolDispatcher: Sendable {
 
     let lease: SessionLease
     let serving: ServingOptions?
+    private let concurrency: Int
     let state: ClientMutex<State>
     /// By their methods. They have a lock of their own, because every call begins here.
     let kinds = ClientMutex<[String: CallKind]>([:])
@@ -52,9 +54,19 @@ final class PoolDispatcher: Sendable {
 
     var session: ClientSession { lease.session }
 
-    init(_ lease: SessionLease, concurrency: Int, serving: ServingOptions?, name: String) {
+    init(_ lease: SessionLease, _ options: ActorOptions, serving: ServingOptions?, name: String) {
         (self.lease, self.serving, metrics) = (lease, serving, PoolMetrics(pool: name))
-        state = ClientMutex(State(queue: PoolQueue(concurrency: concurrency, serving: serving)))
+        var settings = CallQueue.Settings()
+        settings.places = options.concurrency
+        settings.actorsRestart = options.restarts > 0
+        if let serving {
+            settings.reorders = true
+            settings.maximumWaiting = serving.maximumWaiting ?? .max
+            settings.batchWait = Interval(serving.batchWait)
+            settings.splitsFailedBatches = serving.splitsFailedBatches
+        }
+        concurrency = options.concurrency
+        state = ClientMutex(State(queue: PoolQueue(settings)))
     }
 
     /// Changes the state, sends what can be sent then, and answers the calls that have ended.
@@ -98,9 +110,16 @@ final class PoolDispatcher: Sendable {
 
     /// Counts a task that has not passed the queue.
     func count(_ entry: TaskEntry, for replica: Replica) {
-        state.withLock { _ in (replica.load, replica.longTasks) = (replica.load + 1, replica.longTasks + 1) }
+        let flight = state.withLock { state in
+            (replica.load, replica.longTasks) = (replica.load + 1, replica.longTasks + 1)
+            var call = QueuedCall(0, method: "", arrived: MonotonicClock.now)
+            // Nothing is sent ahead behind a stream.
+            call.isStream = true
+            return state.queue.core.assign([call], to: replica.id, now: MonotonicClock.now)
+        }
         entry.whenEnded { [weak self] entry, end in
             self?.update { state, effects, now in
+                state.queue.core.drop(flight)
                 (replica.load, replica.longTasks) = (replica.load - 1, replica.longTasks - 1)
                 self?.examine(replica, after: end, of: entry, &state, &effects, now)
             }
@@ -109,6 +128,12 @@ final class PoolDispatcher: Sendable {
 
     // MARK: New calls
 
+    func withDefaults(_ options: TaskOptions) -> TaskOptions {
+        var options = options
+        options.timeout = options.timeout ?? serving?.timeout
+        return options
+    }
+
     func kind(of method: String, _ options: TaskOptions) throws(IsthmusError) -> CallKind {
         try kinds.withLock { kinds throws(IsthmusError) in
             if let known = kinds[method], known.options == options { return known }
@@ -116,8 +141,14 @@ final class PoolDispatcher: Sendable {
             guard size == nil || options.result == .neutral else {
                 throw .invalidOptions("the pool splits the value of \(method), so its result is neutral")
             }
-            let submission = try anyMember.submission(of: method, options)
-            let call = try CheckedCall(submission.function, submission.options)
+            let submission = try anyMember.submission(of: method, withDefaults(options))
+            var call = try CheckedCall(submission.function, submission.options)
+            if size != nil, options.deadline != nil {
+                // The pool keeps each caller's deadline itself, so that the others stay in the batch.
+                var shared = submission.options
+                shared.deadline = nil
+                call = try CheckedCall(submission.function, shared)
+            }
             if kinds.count >= Limits.poolMethodsKeptMax { kinds = [:] }
             let kind = CallKind(method, options, call, batchSize: size)
             kinds[method] = kind
@@ -129,6 +160,7 @@ final class PoolDispatcher: Sendable {
         async throws -> TaskHandle
     {
         if serving != nil { try Task.checkCancellation() }
+        let arguments = try await arguments.withSharesInserted(for: kind)
         let (encoding, dependencies) = (arguments.call.encoding, try await arguments.call.tasks())
         let isBlocked = dependencies.contains { $0.entry.end == nil }
         if serving == nil, !isOfMap, mustSendAtOnce(isBlocked: isBlocked) {
@@ -139,12 +171,14 @@ final class PoolDispatcher: Sendable {
         let (envelope, bytes) = try await session.admit(poolCall: kind.call, encoding, dependencies)
         let request = PooledCall.Request(
             encoding: encoding, envelope: envelope, rows: arguments.rows, dependencies: dependencies)
-        let call = PooledCall(kind, request, bytes: bytes, isOfMap: isOfMap, now: MonotonicClock.now)
+        let call = PooledCall(
+            kind, request, bytes: bytes, isOfMap: isOfMap, hasServing: serving != nil, now: MonotonicClock.now
+        )
         let firstTask: TaskID?
         do {
             firstTask = try update { state, effects, now in
-                try enter(call, isBlocked: isBlocked, &state, &effects, now)
-            }
+                enter(call, isBlocked: isBlocked, &state, &effects, now)
+            }.get()
         } catch {
             session.poolCallEnded(bytes: bytes)
             throw error
@@ -158,32 +192,31 @@ final class PoolDispatcher: Sendable {
     /// single actor without concurrency gets them in order.
     private func mustSendAtOnce(isBlocked: Bool) -> Bool {
         session.isDetached || TaskContext.current != nil
-            || isBlocked && state.withLock { $0.queue.concurrency * $0.queue.members.count == 1 }
+            || isBlocked && state.withLock { concurrency * $0.queue.members.count == 1 }
     }
 
     private func enter(
         _ call: PooledCall, isBlocked: Bool, _ state: inout State, _ effects: inout Effects, _ now: Instant
-    ) throws -> TaskID? {
-        if state.queue.isFull(for: call) {
-            if let metrics { outsideLocks { metrics.refusedCalls.increment() } }
-            throw IsthmusError.poolFull(call.kind, waiting: state.queue.waitingCount)
+    ) -> Result<TaskID?, IsthmusError> {
+        state.queue.keep(call, as: isBlocked ? .blocked : .queued)
+        if !isBlocked {
+            let facts = state.queue.facts(of: call)
+            state.queue.core.add(facts, now: now)
         }
-        if isBlocked {
-            call.place = .blocked
-            state.queue.blocked[ObjectIdentifier(call)] = call
-        } else {
-            state.queue.append(call)
-        }
-        if call.kind.batchSize != nil { state.queue.expected.arrived(now: now) }
         state.firstDeadline = min(state.firstDeadline, call.deadline)
         dispatch(&state, &effects, now, for: call)
+        if call.isQueued, !call.isOfMap, state.queue.core.isOverLimit {
+            state.queue.remove(call)
+            if let metrics { outsideLocks { metrics.refusedCalls.increment() } }
+            return .failure(.poolFull(call.kind, limit: serving?.maximumWaiting ?? 0, state.queue.problems))
+        }
         // The callers of the running tasks may never wait for them.
-        if call.isQueued, state.queue.queuedCount == 1 {
+        if call.isQueued, state.queue.core.waitingCount == 1 {
             for task in state.queue.tasks.values where task.isDirect && task.hasCaller {
                 session.watchDirectAnswer(to: task.handle.entry.id)
             }
         }
-        return call.task?.handle.entry.id
+        return .success(call.task?.handle.entry.id)
     }
 
     private func unblock(_ call: PooledCall, after needs: [TaskEntry]) {
@@ -194,10 +227,11 @@ final class PoolDispatcher: Sendable {
                 return count == 0
             }
             guard isLast, let self, let call else { return }
-            update { state, _, _ in
+            update { state, _, now in
                 guard case .blocked = call.place else { return }
-                state.queue.remove(call)
-                state.queue.append(call)
+                call.place = .queued
+                let facts = state.queue.facts(of: call)
+                state.queue.core.add(facts, now: now)
             }
         }
         for need in needs { need.whenEnded(ended) }
@@ -209,30 +243,37 @@ final class PoolDispatcher: Sendable {
     private func dispatch(
         _ state: inout State, _ effects: inout Effects, _ now: Instant, for caller: PooledCall? = nil
     ) {
-        var due = Instant.distantFuture
-        sending: while !state.isPaused {
-            switch state.queue.next(now: now) {
-            case .wait(let until):
-                due = until
-                break sending
-            case .send(let calls, let replica):
-                send(calls, to: replica, caller: caller, &state, &effects, now)
+        state.queue.noteMembers()
+        for flight in state.queue.core.recall(now: now) {
+            guard let task = state.queue.tasks[flight.id], !task.isFixed else { continue }
+            task.isRecalled = true
+            session.cancel(task.handle.entry.id, running: false)
+        }
+        var hasRoom = !state.isPaused
+        while hasRoom {
+            hasRoom = false
+            let isDirect = state.queue.isDirect
+            for flight in state.queue.core.dispatch(now: now, isDirect: isDirect)
+            where !send(flight, caller: caller, &state, &effects) {
+                hasRoom = true
             }
         }
+        if let member = state.queue.core.memberToProbe() { probe(state.queue.replica(member)) }
         guard !state.queue.isIdle else { return }
-        due = min(due, state.firstDeadline, now + Limits.poolTendInterval)
+        let batchDue = state.isPaused ? Instant.distantFuture : state.queue.core.due
+        let due = min(batchDue, state.firstDeadline, now + Limits.poolTendInterval)
         guard due < state.tendsAt else { return }
         state.tendsAt = due
         session.tend(self, at: due)
     }
 
-    /// Submits calls that are in no queue.
-    /// - Parameter isSuspect: whether the call may have crashed the actor. It is then repeated only there.
-    func send(
-        _ calls: [PooledCall], to replica: Replica, isSuspect: Bool = false, caller: PooledCall? = nil,
-        _ state: inout State,
-        _ effects: inout Effects, _ now: Instant
-    ) {
+    /// Submits the task of a new flight. Returns false if its calls have failed instead.
+    @discardableResult func send(
+        _ flight: Flight, caller: PooledCall? = nil, _ state: inout State, _ effects: inout Effects
+    ) -> Bool {
+        let calls = flight.calls.compactMap { state.queue.unsent[$0.id] }
+        let replica = state.queue.replica(flight.member)
+        for call in calls { state.queue.remove(call) }
         guard let request = calls[0].request else { preconditionFailure("a call that is over is not sent") }
         let kind = calls[0].kind
         do throws(IsthmusError) {
@@ -240,24 +281,27 @@ final class PoolDispatcher: Sendable {
             let (entry, unwritten) = try session.post(
                 forPool: checked, try Self.encoding(of: calls, request), after: request.envelope,
                 request.dependencies, isBatch: kind.batchSize != nil
-            ) { [weak self] entry, end in self?.ended(entry, end) }
+            ) { [weak self, id = flight.id] entry, end in self?.ended(flight: id, entry, end) }
             let handle = TaskHandle(entry: entry, session: session, lease: lease)
-            let task = PoolTask(handle, replica, calls, isDirect: unwritten != nil, now: now)
-            (task.isFixed, task.hasCaller) = (isSuspect, calls[0] === caller)
+            let task = PoolTask(handle, replica, flight, calls, isDirect: unwritten != nil)
+            task.hasCaller = calls[0] === caller
             for call in calls { call.place = .sent(task) }
-            state.queue.tasks[ObjectIdentifier(entry)] = task
+            state.queue.tasks[flight.id] = task
             replica.load += 1
             if calls[0].isStream { replica.longTasks += 1 }
             if kind.batchSize != nil, let metrics {
-                outsideLocks { metrics.batchSize.record(task.calls.reduce(0) { $0 + $1.rows }) }
+                outsideLocks { metrics.batchSize.record(flight.calls.reduce(0) { $0 + $1.rows }) }
             }
             kind.isShort.store(unwritten?.isShort == true, ordering: .relaxed)
             effects.sent.append(
                 Sent(
                     task: entry.id, unwritten: unwritten, reader: calls[0].reader.take(),
                     hasCaller: calls[0] === caller))
+            return true
         } catch {
+            state.queue.core.drop(flight)
             for call in calls { finish(call, .failed(error.notRun), &state, &effects) }
+            return false
         }
     }
 
@@ -296,8 +340,9 @@ final class PoolDispatcher: Sendable {
     {
         switch call.place {
         case .blocked, .queued:
-            state.queue.remove(call)
-            send([call], to: state.queue.leastBusy(), &state, &effects, now)
+            state.queue.noteMembers()
+            let facts = state.queue.facts(of: call)
+            for flight in state.queue.core.force([facts], now: now) { send(flight, &state, &effects) }
         case .sent: break
         case .fetching, .over: return call.lastTask
         }
@@ -308,11 +353,11 @@ final class PoolDispatcher: Sendable {
 }
 
 extension IsthmusError {
-    fileprivate static func poolFull(_ kind: CallKind, waiting: Int) -> IsthmusError {
+    fileprivate static func poolFull(_ kind: CallKind, limit: Int, _ problems: [String]) -> IsthmusError {
         var failure = TaskFailure(
             task: "", function: kind.call.options.name ?? kind.method, attempt: 0, worker: "",
-            detail: "the pool is full, with \(waiting) waiting calls (maximumWaiting): try again later, or "
-                + "resize the pool", output: "")
+            detail: "the pool is full, with \(limit) waiting calls (maximumWaiting): try again later, or "
+                + "resize the pool" + problems.map { "; \($0)" }.joined(), output: "")
         failure.isOfFullPool = true
         return .refused(failure)
     }

@@ -1,30 +1,29 @@
 // What becomes of the calls of a pool, and of its actor, when a task has ended.
 
+import PoolCore
 import TaskModel
 import Wire
 
 extension PoolDispatcher {
-    func ended(_ entry: TaskEntry, _ end: TaskEnd) {
+    func ended(flight: Int, _ entry: TaskEntry, _ end: TaskEnd) {
         // The actor gets its next task before the value is split.
         let answered = update { state, effects, now -> PoolTask? in
-            guard let task = state.queue.tasks.removeValue(forKey: ObjectIdentifier(entry)) else {
-                return nil
-            }
-            let (replica, first) = (task.replica, task.calls[0].call)
+            guard let task = state.queue.tasks.removeValue(forKey: flight) else { return nil }
+            let (replica, first) = (task.replica, task.calls[0])
             replica.load -= 1
             if first.isStream { replica.longTasks -= 1 }
             if task.isRecalled, end.outcome?.head.status == .cancelled { probe(replica) }
             examine(replica, after: end, of: entry, &state, &effects, now)
-            let calls = task.calls.map(\.call).filter { !$0.isOver }
+            if let outcome = end.outcome, outcome.hasRun {
+                state.queue.ended(task, ran: outcome.ran, isLocal: session.isLocal, now: now)
+            } else {
+                state.queue.core.drop(task.flight)
+            }
             guard let outcome = end.outcome, outcome.head.status == .value else {
-                failed(task, calls, end, &state, &effects, now)
+                failed(task, end, &state, &effects, now)
                 return nil
             }
-            replica.learn(from: task, first.kind, ran: outcome.ran, now: now)
-            if first.kind.batchSize != nil {
-                state.queue.expected.answered(callers: calls.count, ran: outcome.ran, now: now)
-                state.queue.batchEnded(task, ran: outcome.ran, now: now)
-            }
+            let calls = task.calls.filter { !$0.isOver }
             if first.kind.batchSize != nil || first.isOfMap && outcome.isLeft {
                 for call in calls { call.place = .fetching }
                 return calls.isEmpty ? nil : task
@@ -40,12 +39,12 @@ extension PoolDispatcher {
 
     /// Gives each call its part of the value.
     private func deliver(_ end: TaskEnd, of task: PoolTask) {
-        let kind = task.calls[0].call.kind
+        let kind = task.calls[0].kind
         var ends = task.calls.map { _ in end }
         var isUnreadable = false
         if kind.batchSize != nil, let outcome = end.outcome, outcome.head.status == .value {
             do throws(IsthmusError) {
-                let callers = task.calls.map { ($0.rows, $0.call.hasLists) }
+                let callers = zip(task.flight.calls, task.calls).map { ($0.rows, $1.hasLists) }
                 ends = try outcome.shares(of: task.handle.entry, kind.method, among: callers).map {
                     .outcome($0)
                 }
@@ -57,65 +56,50 @@ extension PoolDispatcher {
                 }
             }
         }
-        update { [ends, isUnreadable] state, effects, _ in
+        update { [ends, isUnreadable] state, effects, now in
             // One result without a neutral form spoils the whole list.
-            if isUnreadable, split(task, &state) { return }
-            for (part, end) in zip(task.calls, ends) { finish(part.call, end, &state, &effects) }
+            if isUnreadable, tryAgain(task, after: .raised, &state, &effects, now) { return }
+            for (call, end) in zip(task.calls, ends) { finish(call, end, &state, &effects) }
         }
     }
 
     private func failed(
-        _ task: PoolTask, _ calls: [PooledCall], _ end: TaskEnd, _ state: inout State,
-        _ effects: inout Effects,
-        _ now: Instant
+        _ task: PoolTask, _ end: TaskEnd, _ state: inout State, _ effects: inout Effects, _ now: Instant
     ) {
+        let setback = end.outcome.flatMap { $0.setback(of: task) }
+        let hasDied = setback == .lost || setback == .crashed
         func fail(_ call: PooledCall) {
+            guard !call.isOver else { return }
             call.lastTask = task.handle
-            finish(
-                call, call.loss.map { task.replica.end == nil ? end : .outcome($0) } ?? end, &state, &effects)
+            // The crash that has ended the actor says more than its end.
+            let loss = setback == .unserved ? call.loss : nil
+            finish(call, loss.map { .outcome($0) } ?? end, &state, &effects)
         }
-        guard let outcome = end.outcome else { return calls.forEach(fail) }
-        let (status, reason) = (outcome.head.status, outcome.head.reason)
-        let hasActorEnded = outcome.firstCause == task.replica.actor.id
-        let isUnwanted = task.calls.allSatisfy { $0.call.isCancelled || $0.call.isOver }
-        let wasNotRun = task.isRecalled && status == .cancelled || hasActorEnded && !outcome.mayHaveBegun
-        if wasNotRun, !task.isFixed, !isUnwanted, state.queue.hasLivingMember {
-            calls.filter(\.isCancelled).forEach(fail)
-            return state.queue.prepend(calls.filter { !$0.isCancelled })
+        // A request to cancel a call unless it has begun is void once it has.
+        for call in task.calls where call.isCancelled {
+            call.isCancelled = call.isStopped || setback == .recalled || setback == .unserved
+            if call.isCancelled { fail(call) }
         }
-        if status == .exception, reason != .dependencyFailed, reason != .initializerFailed,
-            split(task, &state)
-        {
-            return
+        if let setback, !task.isFixed {
+            for call in task.calls where hasDied && !call.isOver { call.loss = end.outcome }
+            if tryAgain(task, after: setback, &state, &effects, now) { return }
         }
-        let repeats =
-            task.calls[0].call.kind.call.options.isIdempotent && !task.handle.entry.options.isIdempotent
-        guard repeats, status == .lost || hasActorEnded && outcome.mayHaveBegun else {
-            return calls.forEach(fail)
-        }
-        for call in calls.reversed() {
-            let isSuspect = outcome.mayBeCauseOfLoss || call.loss != nil
-            if call.isCancelled || call.losses >= Limits.executorCrashesMax {
-                fail(call)
-                continue
-            }
-            // Neighbours in a batch are not to blame for what only one of them may have done.
-            (call.loss, call.losses) = (outcome, call.losses + (task.calls.count > 1 && isSuspect ? 0 : 1))
-            if isSuspect {
-                call.place = .fetching
-                send([call], to: task.replica, isSuspect: true, &state, &effects, now)
-            } else {
-                state.queue.prepend([call])
-            }
-        }
+        task.calls.forEach(fail)
     }
 
-    /// Lets the calls of a failed batch run again in smaller ones. Returns false if they have to fail.
-    private func split(_ task: PoolTask, _ state: inout State) -> Bool {
-        guard task.calls.count > 1, serving?.splitsFailedBatches == true else { return false }
-        let calls = task.calls.map(\.call).filter { !$0.isOver }
-        for call in calls { call.companyMax = (task.calls.count + 1) / 2 }
-        state.queue.prepend(calls)
+    /// Gives the unanswered calls of a task another one. Returns false if they have to fail.
+    private func tryAgain(
+        _ task: PoolTask, after setback: Setback, _ state: inout State, _ effects: inout Effects,
+        _ now: Instant
+    ) -> Bool {
+        state.queue.noteMembers()
+        guard state.queue.core.repeats(task.flight, after: setback) else { return false }
+        for call in task.calls where !call.isOver { state.queue.keep(call, as: .queued) }
+        let wanted = Set(task.calls.filter(\.isQueued).map(\.id))
+        for flight in state.queue.core.again(task.flight, after: setback, now: now, isWanted: wanted.contains)
+        {
+            send(flight, &state, &effects)
+        }
         return true
     }
 }
@@ -136,12 +120,19 @@ extension ReceivedOutcome {
         return (try? NeutralValue(viewing: part.bytes))?["task"]?.string
     }
 
-    /// For a call of an actor that has ended.
-    fileprivate var mayHaveBegun: Bool { code == .actorEndedDuringCall }
+    /// Whether the method has returned or raised.
+    fileprivate var hasRun: Bool {
+        head.status == .value || head.status == .exception && head.reason != .dependencyFailed
+    }
 
-    /// False if the worker was lost, or somebody else has killed the executor.
-    fileprivate var mayBeCauseOfLoss: Bool {
-        head.reason == .memoryLimit || head.reason == .executorCrashed && code != .executorKilledFromOutside
+    /// Nil if another task would not help.
+    fileprivate func setback(of task: PoolTask) -> Setback? {
+        if task.isRecalled, head.status == .cancelled { return .recalled }
+        if firstCause == task.replica.actor.id { return code == .actorEndedDuringCall ? .lost : .unserved }
+        if hasRun { return head.reason == .initializerFailed ? nil : .raised }
+        guard head.status == .lost else { return nil }
+        let hasCrashed = head.reason == .executorCrashed && code != .executorKilledFromOutside
+        return hasCrashed || head.reason == .memoryLimit ? .crashed : .lost
     }
 
     /// The same task as one whose value cannot be read.

@@ -38,7 +38,7 @@ final class PoolMembership: Sendable {
         SessionValueAttempt.current?.add(plan)
         label = PoolLabel(options.name ?? version.constructor.shortName, in: client.lease.session)
         dispatcher = PoolDispatcher(
-            client.lease, concurrency: options.concurrency, serving: serving, name: label.text)
+            client.lease, options, serving: serving, name: label.text)
         let replicas = try await start(plan.size, of: plan.version, awaitsThem: false)
         dispatcher.state.withLock { _ in for replica in replicas { replica.role = .member } }
     }

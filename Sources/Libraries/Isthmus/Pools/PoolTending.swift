@@ -1,6 +1,7 @@
 // Takes calls out of a pool before their tasks have ended: when their callers leave, when their deadlines
 // pass, and when their actors do not start them.
 
+import PoolCore
 import TaskModel
 import Wire
 
@@ -11,8 +12,14 @@ extension PoolDispatcher {
             state.tendsAt = .distantFuture
             if now >= state.firstDeadline { expire(&state, &effects, now) }
             for replica in state.queue.replicas { if case .unknown = replica.health { probe(replica) } }
-            recallStuckTasks(&state, now, mayProbe: true)
-            if state.queue.isIdle { session.stopTending(self) }
+            state.queue.noteMembers()
+            let tasks = state.queue.tasks
+            state.queue.core.look(now: now) { flight in
+                tasks[flight.id].map { !$0.isFixed && !session.hasStarted($0.handle.entry.id) } ?? false
+            }
+            guard state.queue.isIdle else { return }
+            state.queue.groups = []
+            session.stopTending(self)
         }
     }
 
@@ -20,13 +27,16 @@ extension PoolDispatcher {
         state.firstDeadline = .distantFuture
         for call in state.queue.openCalls where !call.isOver {
             // The scheduler counts from the moment at which it has got the task.
-            let isLeftToScheduler = call.task.map { $0.sentAt - call.since < Limits.poolRecallDelay } ?? false
+            let isSentAtOnce = call.task.map { $0.flight.sentAt - call.since < Limits.poolStartTime } ?? false
+            let isLeftToScheduler = isSentAtOnce && call.kind.call.options.deadline != nil
             if now < call.deadline || isLeftToScheduler {
                 state.firstDeadline = min(
                     state.firstDeadline, max(call.deadline, now + Limits.directReportDelay))
                 continue
             }
-            let words = "had not ended when its deadline of \(call.kind.options.deadline?.shown ?? "") passed"
+            let words =
+                "had not ended when its deadline of \(call.kind.options.deadline?.shown ?? "") passed"
+                + state.queue.problems.map { "; \($0)" }.joined()
             abandon(call, call.end(.timedOut, .deadlineExceeded, words), &state, &effects)
         }
     }
@@ -35,28 +45,8 @@ extension PoolDispatcher {
     private func abandon(_ call: PooledCall, _ end: TaskEnd, _ state: inout State, _ effects: inout Effects) {
         let task = call.task
         finish(call, end, &state, &effects)
-        if let task, task.calls.allSatisfy(\.call.isOver) {
+        if let task, task.calls.allSatisfy(\.isOver) {
             session.cancel(task.handle.entry.id, running: true)
-        }
-    }
-
-    /// Asks the scheduler for the tasks that have not started, if another actor would start them.
-    func recallStuckTasks(_ state: inout State, _ now: Instant, mayProbe: Bool) {
-        guard state.queue.replicas.count > 1 else { return }
-        var mayProbe = mayProbe
-        for task in state.queue.tasks.values
-        where !task.isFixed && !task.isRecalled && !task.hasStarted
-            && now - task.sentAt >= Limits.poolRecallDelay
-        {
-            task.hasStarted = session.hasStarted(task.handle.entry.id)
-            if task.hasStarted { continue }
-            if state.queue.hasBetterActor(than: task, now: now) {
-                task.isRecalled = true
-                session.cancel(task.handle.entry.id, running: false)
-            } else if mayProbe, let other = state.queue.freeActor(besides: task.replica) {
-                probe(other)
-                mayProbe = false
-            }
         }
     }
 
@@ -73,6 +63,7 @@ extension PoolDispatcher {
             for call in state.queue.openCalls {
                 if call.task == nil { cancel(call, running: running, givesUp: false, &state, &effects) }
                 call.isCancelled = true
+                call.isStopped = call.isStopped || running
             }
         }
     }
@@ -88,6 +79,7 @@ extension PoolDispatcher {
             return finish(call, call.end(.cancelled, .clientRequest, words), &state, &effects)
         }
         call.isCancelled = true
+        call.isStopped = call.isStopped || running
         if task.calls.count > 1 {
             if running { abandon(call, call.end(.cancelled, .clientRequest, words), &state, &effects) }
         } else if givesUp {

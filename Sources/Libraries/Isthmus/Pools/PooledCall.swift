@@ -1,3 +1,4 @@
+import PoolCore
 import Synchronization
 import TaskModel
 import Wire
@@ -18,8 +19,11 @@ final class CallKind: Sendable {
         (self.method, self.options, self.call, self.batchSize) = (method, options, call, batchSize)
     }
 
-    func matches(_ other: CallKind) -> Bool {
-        self === other || method == other.method && options == other.options
+    func sharesBatches(with other: CallKind) -> Bool {
+        if self === other { return true }
+        var own = options
+        own.deadline = other.options.deadline
+        return method == other.method && own == other.options
     }
 }
 
@@ -47,6 +51,7 @@ final class PooledCall: @unchecked Sendable {
 
     private static let numbers = Atomic<UInt64>(0)
 
+    let id: Int
     let kind: CallKind
     /// What its callers wait for. Its id is of no session, so the session ignores requests about it.
     let entry: TaskEntry
@@ -56,35 +61,36 @@ final class PooledCall: @unchecked Sendable {
     let bytes: Int
     let isOfMap: Bool
     let hasLists: Bool
+    /// Whether the pool repeats it if its actor dies, in place of the scheduler.
+    let isRepeatable: Bool
     /// Nil once it is over.
     var request: Request?
     var place = Place.queued
     /// The task that has ended it, while others may ask for that task's value.
     var lastTask: TaskHandle?
-    /// The most calls of a batch that it may be part of.
-    var companyMax = Int.max
+    /// Whether its caller has asked to cancel it; and to do that even if it runs.
     var isCancelled = false
+    var isStopped = false
     /// Its caller, if that waits for the chance to read a direct answer itself.
     var reader: Waiter<TaskID?>?
     /// The outcome of the task in which its actor has died, if it is being repeated after that.
     var loss: ReceivedOutcome?
-    var losses = 0
 
-    init(_ kind: CallKind, _ request: Request, bytes: Int, isOfMap: Bool, now: Instant) {
+    init(_ kind: CallKind, _ request: Request, bytes: Int, isOfMap: Bool, hasServing: Bool, now: Instant) {
         let number = Self.numbers.add(1, ordering: .relaxed).newValue
         entry = TaskEntry(id: TaskID(session: SessionID(0), sequence: number), kind.call)
         (self.kind, self.request, self.bytes, self.isOfMap, since) = (kind, request, bytes, isOfMap, now)
         hasLists = request.rows?.areLists == true
         deadline = kind.options.deadline.map { now + Interval($0) } ?? .distantFuture
-        // The places of tasks among the arguments are numbered for each call.
-        if !request.dependencies.isEmpty { companyMax = 1 }
+        id = Int(number)
+        let options = kind.call.options
+        isRepeatable = hasServing && options.isIdempotent && options.retries.count == 0 && !options.isStream
     }
 
     var isQueued: Bool { if case .queued = place { true } else { false } }
     var isOver: Bool { if case .over = place { true } else { false } }
     var task: PoolTask? { if case .sent(let task) = place { task } else { nil } }
     var isStream: Bool { kind.call.options.isStream }
-    var rowCount: Int { request?.rows?.count ?? 1 }
 
     /// The end of a call that the pool itself has ended.
     func end(_ status: OutcomeStatus, _ reason: OutcomeReason, _ what: String) -> TaskEnd {
@@ -102,23 +108,22 @@ final class PooledCall: @unchecked Sendable {
 final class PoolTask: @unchecked Sendable {
     let handle: TaskHandle
     let replica: Replica
-    /// With the number of elements that each has added to the batch.
-    let calls: [(call: PooledCall, rows: Int)]
-    let sentAt: Instant
-    /// Whether its actor had no other task of the pool.
-    let isAlone: Bool
+    let flight: Flight
+    /// In the order of those of the flight.
+    let calls: [PooledCall]
     let isDirect: Bool
-    /// Whether it has to stay with its actor: others know its id, or it may crash an actor.
+    /// Whether it has to stay with its actor, because others know its id.
     var isFixed = false
-    var hasStarted = false
     /// Whether it was sent while its call was being made.
     var hasCaller = false
     var isRecalled = false
 
-    init(_ handle: TaskHandle, _ replica: Replica, _ calls: [PooledCall], isDirect: Bool, now: Instant) {
-        (self.handle, self.replica, self.isDirect, sentAt) = (handle, replica, isDirect, now)
-        self.calls = calls.map { ($0, $0.rowCount) }
-        isAlone = replica.load == 0
+    init(_ handle: TaskHandle, _ replica: Replica, _ flight: Flight, _ calls: [PooledCall], isDirect: Bool) {
+        self.handle = handle
+        self.replica = replica
+        self.flight = flight
+        self.calls = calls
+        self.isDirect = isDirect
     }
 }
 

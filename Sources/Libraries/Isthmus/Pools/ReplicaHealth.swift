@@ -4,6 +4,7 @@
 
 import CoreMetrics
 import Logging
+import PoolCore
 import TaskModel
 import Wire
 
@@ -52,7 +53,7 @@ extension PoolQueue {
         ActorPool.Status(
             size: members.count { $0.end == nil }, ready: members.count(where: \.isReady),
             waitingCalls: waitingCount,
-            runningCalls: tasks.values.reduce(0) { $0 + $1.calls.count { !$0.call.isOver } },
+            runningCalls: tasks.values.reduce(0) { $0 + $1.calls.count { !$0.isOver } },
             problems: problems)
     }
 
@@ -111,7 +112,7 @@ extension PoolMembership {
             let now = replica.report
             // The probe of an actor that has ended brings the reason.
             let isDown =
-                row == .null || before.isRunning && (!now.isRunning || now.restarts != before.restarts)
+                row == .null || now.restarts > before.restarts || before.isRunning && !now.isRunning
             if isDown, replica.isReady { replica.health = .unknown }
             if case .unknown = replica.health, !session.isDetached { dispatcher.probe(replica) }
             effects.change = state.change.take()
@@ -169,12 +170,9 @@ extension PoolDispatcher {
             return
         }
         switch outcome.head.status {
-        case .value, .exception:
-            guard outcome.head.reason != .dependencyFailed else { return }
-            (replica.lastEnd, replica.lastWait) = (now, .microseconds(Int64(outcome.head.waitedMicroseconds)))
         // The actor may be restarting, or still in the compiled code of that call.
         case .lost, .timedOut, .cancelled: if outcome.head.attempt.number > 0 { probe(replica) }
-        case .refused: break
+        case .value, .exception, .refused: break
         }
     }
 
@@ -198,7 +196,9 @@ extension PoolDispatcher {
             }
             examine(replica, after: end, of: entry, &state, &effects, now)
             if replica.isReady { replica.report.noteReady() }
-            if replica.isReady { recallStuckTasks(&state, now, mayProbe: false) }
+            if isAnswer, let waited = end.outcome?.head.waitedMicroseconds {
+                state.queue.core.answered(by: replica.id, after: .microseconds(Int64(waited)), now: now)
+            }
         }
     }
 

@@ -3,8 +3,6 @@ import TaskModel
 extension Limits {
     /// Far above the batches of any model, and few enough to join in a millisecond.
     static let batchSizeMax = 65_536
-    /// A batch takes no further call beyond this, which is well below the limit of a task's arguments.
-    static let batchBytesMax = 64 << 20
     /// Batches are for requests that somebody waits for.
     static let batchWaitMax = Duration.seconds(60)
 }
@@ -15,6 +13,7 @@ public struct ServingOptions: Hashable, Sendable {
     /// gets a list for each parameter, and returns a list or an array with one result for each element.
     public var batching: [String: Int]
     /// How many calls may wait for an actor. Further ones throw an error with the code `poolFull` at once.
+    /// The calls of a `map` do not count, and wait behind the others.
     /// Nil: no limit besides that of the client's unfinished tasks.
     public var maximumWaiting: Int?
     /// How long a call waits for others to fill its batch, although an actor is free.
@@ -22,6 +21,8 @@ public struct ServingOptions: Hashable, Sendable {
     /// Whether a batch that raises or throws runs again in halves, until the input that causes it is alone.
     /// Turn it off for a method whose effects must not be repeated; all its callers then get the error.
     public var splitsFailedBatches: Bool
+    /// The `TaskOptions.timeout` of the calls and streams that set none.
+    public var timeout: Duration?
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(
@@ -34,6 +35,17 @@ public struct ServingOptions: Hashable, Sendable {
         self.splitsFailedBatches = splitsFailedBatches
     }
 
+    /// Makes options that also give calls a timeout.
+    public init(
+        batching: [String: Int] = [:], maximumWaiting: Int? = nil, batchWait: Duration = .zero,
+        splitsFailedBatches: Bool = true, timeout: Duration?
+    ) {
+        self.init(
+            batching: batching, maximumWaiting: maximumWaiting, batchWait: batchWait,
+            splitsFailedBatches: splitsFailedBatches)
+        self.timeout = timeout
+    }
+
     /// Why these options are invalid; nil if they are valid.
     var problem: String? {
         for (method, size) in batching where !(1...Limits.batchSizeMax).contains(size) {
@@ -42,6 +54,7 @@ public struct ServingOptions: Hashable, Sendable {
         if let maximumWaiting, maximumWaiting < 0 {
             return "maximumWaiting is a number from 0, not \(maximumWaiting)"
         }
+        if let problem = TaskOptions(timeout: timeout).problem { return problem }
         return (.zero...Limits.batchWaitMax).contains(batchWait)
             ? nil : "batchWait is from 0 to \(Limits.batchWaitMax.shown), not \(batchWait.shown)"
     }

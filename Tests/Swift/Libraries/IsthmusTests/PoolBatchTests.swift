@@ -4,13 +4,12 @@ import TestSupport
 import TestTraits
 import Testing
 
-/// Which batches are direct calls, and which are not formed.
+/// Which batches are direct calls.
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PoolBatchTests {
     private static let model = TaskFunction.python(
         source: """
             import os, time
             class Model:
-                extra = 0.04
                 def do(self, verbs, values):
                     verb = verbs[0]
                     assert type(values[0]) is bytes
@@ -23,22 +22,18 @@ import Testing
                         return numpy.frombuffer(values[0], "u1")[None]
                     if verb.startswith("/") and not os.path.exists(verb): open(verb, "x"), os._exit(1)
                     return values
-                def size(self, values):
-                    time.sleep(0.002 if len(values) == 1 else self.extra)
-                    return [len(values)] * len(values)
                 def audited(self, logs, numbers, milliseconds, values):
                     with open(logs[0], "a") as log: log.write("".join(f"{n}\\n" for n in numbers))
                     time.sleep(max(milliseconds) / 1000)
                     if any(n % 101 == 0 for n in numbers): raise KeyError
                     if any(n % 307 == 0 for n in numbers): os._exit(1)
                     return [value + str(n).encode() for n, value in zip(numbers, values)]
-                def become_fast(self): self.extra = 0.002
             """, name: "Model")
 
     private func pool() async throws -> ActorPool {
         try await SharedCluster.client.actorPool(
             Self.model, size: 1, options: ActorOptions(restarts: 1, repeatsCalls: true),
-            serving: ServingOptions(batching: ["do": 4, "size": 4]))
+            serving: ServingOptions(batching: ["do": 4]))
     }
 
     private func bytes(_ count: Int) -> Data { Data((0..<count).map { UInt8($0 % 251) }) }
@@ -126,27 +121,5 @@ import Testing
         #expect(Set(runs).count == runs.count)
         #expect(Set(runs.map(String.init)).isSuperset(of: answered.map { "\($0.number)" }))
         #expect(answered.count > 300 && Set(answered.map(\.isDirect)).count == 2)
-    }
-
-    @Test func `Calls go alone for as long as a small batch is slower`() async throws {
-        let pool = try await pool()
-        /// The share of the calls of four callers that were alone in their batch.
-        func shareAlone() async throws -> Double {
-            try await withThrowingTaskGroup(of: [Int].self) { group in
-                for _ in 0..<4 {
-                    group.addTask {
-                        var sizes: [Int] = []
-                        for _ in 0..<25 { sizes.append(try await pool.call("size", 0).value) }
-                        return sizes
-                    }
-                }
-                return Double(try await group.reduce([], +).count { $0 == 1 }) / 100
-            }
-        }
-        for _ in 0..<5 { #expect(try await pool.call("size", 0).value == 1) }
-        try await eventually("most go alone") { try await shareAlone() > 0.8 }
-        _ = try await pool.call("become_fast", as: Int?.self).value
-        try await eventually("batches are formed again") { try await shareAlone() < 0.4 }
-        try await pool.close()
     }
 }

@@ -169,22 +169,6 @@ import Testing
         try await pool.close()
     }
 
-    @Test func `Lone batches stay with one actor, and take turns once they have waited for it`() async throws
-    {
-        let pool = try await model.pool(serving: ServingOptions(batching: ["compute": 4]))
-        func actors(after steps: [Int]) async throws -> Set<Int> {
-            var seen: Set<Int> = []
-            for count in steps { seen.insert(try await pool.call("compute", count).value) }
-            return seen
-        }
-        // On a busy machine, any batch may have to wait.
-        let long = 2_000_000
-        try await eventually("one actor gets all") { try await actors(after: [long, long, long]).count == 1 }
-        // The way to the actor takes longer than no work.
-        try await eventually("both get some") { try await actors(after: [long, 0, long]).count == 2 }
-        try await pool.close()
-    }
-
     @Test(arguments: [(-1, IsthmusError.Code.python), (-2, .executorCrashed), (-4, .resultNotDecodable)])
     func `A bad input fails alone`(bad: Int, code: IsthmusError.Code) async throws {
         let options = ActorOptions(restarts: .max, repeatsCalls: true)

@@ -35,7 +35,7 @@ class Membership:
 
     def __init__(self, members: Sequence[Replica], plan: Version | None, serving: Serving | None) -> None:
         self.client, self.serving = members[0].target.client(), serving
-        self.plan = plan
+        self.plan = plan and plan.frozen(self.client)
         self.is_closed = False
         self.is_shared = serving is not None and serving.name is not None
         self._changing = threading.Lock()
@@ -54,6 +54,7 @@ class Membership:
     def _new_front(self, members: Sequence[Replica]) -> Front:
         front = Front(session_of(self.client), self.serving)
         front.members = front.queue.members = members
+        front.queue.members_restart = self.plan is not None and self.plan.recipe.restarts
         for member in members:
             self._follow(front, member, self.plan)
         front.step()
@@ -205,6 +206,7 @@ class Membership:
         with self._change() as front:
             undo = ship_edits(self.client)
             plan.code = present_code(self.client)
+            frozen = plan.frozen(self.client)
             try:
                 new = self._started(front, plan, len(self.members))
             except BaseException:
@@ -214,7 +216,7 @@ class Membership:
                 raise
             # In this order, because callers that see the new plan look up the methods of the members.
             old = self._swap(front, new)
-            self.plan = plan
+            self.plan = frozen
         self._retire(front, old)
 
     def _started(self, front: Front, plan: Version, count: int) -> list[Replica]:

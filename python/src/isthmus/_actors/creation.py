@@ -111,9 +111,20 @@ class Recipe:
         return self._about
 
     @property
+    def restarts(self) -> bool:
+        """Whether its actors start again after a crash."""
+        return bool(self._settings.restarts)
+
+    @property
     def constructor(self) -> Callable[..., Any]:
         """The class or the function that makes its actors."""
         return self._constructor
+
+    def with_constructor(self, constructor: Callable[..., Any]) -> Recipe:
+        """The same request with another form of the same constructor."""
+        other = copy.copy(self)
+        other._constructor = constructor
+        return other
 
     def shared(self, name: str, version: str) -> Recipe:
         """The request for a member that outlives this process, unless another process has made it."""

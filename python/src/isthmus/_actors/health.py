@@ -61,7 +61,7 @@ class Watch:
             return
         row, before, was_failing = call.result(), member.row, keeps_failing(member)
         has_restarted = row is not None and row["restarts"] > before.get("restarts", 0)
-        if row is None or (_is_running(before) and (has_restarted or not _is_running(row))):
+        if row is None or has_restarted or (_is_running(before) and not _is_running(row)):
             _doubt(front, member)
         if row is None:
             return

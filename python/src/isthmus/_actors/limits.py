@@ -49,6 +49,10 @@ POOL_IDLE_SECONDS: Final = 0.1
 POOL_BATCH_SEARCH: Final = 8
 #: The calls of one batch. Its size is also limited by that of a payload.
 POOL_BATCH_SIZE_MAX: Final = 65_536
+#: A batch takes no further call beyond this, which is well below the limit of a task's arguments.
+POOL_BATCH_BYTES_MAX: Final = 64 << 20
+#: A pool repeats a lost call as often as the scheduler repeats a task whose executor has died.
+POOL_LOSSES_MAX: Final = 2
 #: Batches are for requests that somebody waits for.
 POOL_BATCH_WAIT_SECONDS_MAX: Final = 60.0
 #: A new member that other members keep from starting for so long never starts. One that is ending is faster.

@@ -26,9 +26,10 @@ from .target import Target
 from .version import Version
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
+    from typing_extensions import Self, Unpack
 
     from .._services.streams.stream import Stream
+    from ..options import Options
 
 
 class ActorPool:
@@ -55,6 +56,18 @@ class ActorPool:
         """The handles of its present members."""
         return tuple(map(self._membership.handle, self._membership.members))
 
+    def options(self, **options: Unpack[Options]) -> ActorPool:
+        """The same pool with more options for calls: `pool.options(deadline=2).submit("embed", text)`.
+
+        In a pool with `serving`, a call waits behind all calls with a higher `priority`. Calls share a batch
+        if their options are equal apart from `deadline`.
+        """
+        other = object.__new__(ActorPool)
+        other._membership = self._membership
+        other._calls = self._calls.with_options(options)
+        other._calls_with_lists = self._calls_with_lists.with_options(options)
+        return other
+
     def submit(self, method: str, /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Call the method with this name on one of the actors. Raises `PoolFull` if `max_waiting` calls wait.
 
@@ -79,9 +92,9 @@ class ActorPool:
         """Call the named method for each element, and return the results in order.
 
         The iterables may be endless: only a limited number of calls, at most `buffersize`, run ahead of the
-        results that you have read. So `max_waiting` refuses none of them. If a result is not available
-        `timeout` seconds after the call of `map`, the iterator raises `TimeoutError`. If the iteration ends
-        early, calls that have not started are cancelled.
+        results that you have read. They do not count for `max_waiting`, and in a pool with `serving` other
+        calls go first. If a result is not available `timeout` seconds after the call of `map`, the iterator
+        raises `TimeoutError`. If the iteration ends early, calls that have not started are cancelled.
         """
         return self._calls.map(method, iterables, timeout, buffersize)
 

@@ -40,7 +40,7 @@ class PoolCalls:
         self._changed: dict[str, PoolCalls] = {}
 
     def with_options(self, changes: Mapping[str, Any]) -> PoolCalls:
-        """The same with additional options. Only calls through the same object are joined."""
+        """The same with additional options."""
         both = {**self._changes, **changes}
         target = self.membership.members[0].target
         check_call_options({**target.changes, **both}, repeats_calls=target.about.repeats_calls)

@@ -6,14 +6,18 @@ import contextlib
 import hashlib
 import inspect
 import os
+import pickle
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
+from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.tasks import actors
 
 from .._tasks.owner import engine_of
 from .._tasks.shipping.shipment import Code, of_engine
+from .._values.pickling.packing import pack
 from .creation import Recipe
 from .serving import Serving
 from .target import Target
@@ -35,6 +39,18 @@ class Version:
     def make(self) -> Target:
         """Start an actor."""
         return self.recipe.make(self.args, self.kwargs, self.code)
+
+    def frozen(self, client: Any) -> Version:
+        """The same for actors that are made later, when the program may have changed arguments or globals."""
+        if self.recipe.about.is_swift:
+            return self
+        freeze = partial(_frozen, client)
+        return replace(
+            self,
+            recipe=self.recipe.with_constructor(freeze(self.recipe.constructor)),
+            args=tuple(map(freeze, self.args)),
+            kwargs={name: freeze(value) for name, value in self.kwargs.items()},
+        )
 
     def first_actors(self, size: int, serving: Serving | None) -> list[Target]:
         """Start the actors of a new pool, except those that another process has made for the same name."""
@@ -64,6 +80,25 @@ class Version:
         return whole.hexdigest()
 
 
+class _Frozen(Later):
+    """Stands for a value as it was when it was pickled. It is callable, because it may be a constructor."""
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        function, arguments = self.__reduce__()
+        return function(*arguments)(*args, **kwargs)
+
+
+def _frozen(client: Any, value: Any) -> Any:
+    """The value itself if it has futures, or if it is a handle that only `submit` can send."""
+    try:
+        packed = pack(engine_of(client), value, bytearray)
+    except Exception:
+        return value
+    if packed.dependencies:
+        return value
+    return _Frozen(partial(pickle.loads, buffers=list(map(pickle.PickleBuffer, packed.buffers))), packed.data)
+
+
 def _text(value: object) -> str:
     """An argument by its content. Pickles differ between processes, as the order of a set does."""
     if value is None or isinstance(value, (str, bytes, int, float, os.PathLike)):
@@ -75,7 +110,7 @@ def _text(value: object) -> str:
     if hasattr(value, "tobytes"):
         return hashlib.blake2b(value.tobytes()).hexdigest()
     # Records such as dataclasses and the models of pydantic.
-    names = getattr(type(value), "__dataclass_fields__", None) or getattr(type(value), "model_fields", ())
+    names: Any = getattr(type(value), "__dataclass_fields__", None) or getattr(type(value), "model_fields", ())
     return type(value).__name__ + _text([getattr(value, name) for name in names])
 
 

@@ -27,11 +27,12 @@ extension ActorRegistration {
 extension RemoteActor {
     /// Calls a method that is a Python generator, or was registered with `ActorRegistration.stream`.
     ///
-    /// See `call` and `Client.stream`. `resumes` only counts if the actor's calls may be repeated.
+    /// See `call` and `Client.stream`. If the actor has `repeatsCalls`, the stream resumes after a restart,
+    /// unless `resumes` is false.
     nonisolated(nonsending) public func stream<each Argument: Encodable, Item: Decodable & Sendable>(
         _ method: String, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], as type: Item.Type = Item.self,
-        resumes: Bool = false, options: TaskOptions = TaskOptions()
+        resumes: Bool? = nil, options: TaskOptions = TaskOptions()
     ) async throws -> RemoteStream<Item> {
         var listed: [any Encodable] = []
         for argument in repeat each arguments { listed.append(argument) }
@@ -40,11 +41,14 @@ extension RemoteActor {
 
     nonisolated(nonsending) func startStream<Item: Decodable & Sendable>(
         _ method: String, _ arguments: [any Encodable], _ keywords: [String: any Encodable & Sendable],
-        resumes: Bool, options: TaskOptions
+        resumes: Bool?, options: TaskOptions
     ) async throws -> RemoteStream<Item> {
+        var options = options
+        if case .whole(let pool)? = pool { options = pool.members.dispatcher.withDefaults(options) }
         let (submission, client) = (try submission(of: method, options), try await client)
         return try await client.startStream(
-            submission.function, [method] + arguments, keywords, resumes: resumes, options: submission.options
+            submission.function, [method] + arguments, keywords,
+            resumes: resumes ?? submission.options.isIdempotent, options: submission.options
         ) { checked, call in
             guard case .whole(let pool)? = pool else {
                 return try await submit(checked, call.encoding, try call.tasks(), through: client.lease)

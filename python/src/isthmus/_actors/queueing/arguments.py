@@ -19,6 +19,7 @@ from ..._base import limits
 from ..._session.threads.engine import Engine
 from ..._values.pickling.packing import PROTOCOL, Packed, neutral_arguments, pack, too_large
 from ...errors import LimitExceeded
+from .futures import BatchedFuture
 
 #: Values of these types never change, and contain nothing that `pack` has to look for.
 PLAIN: Final = frozenset({type(None), bool, int, float, complex, str})
@@ -31,7 +32,8 @@ Keep = Callable[[Any], Any]
 class Columns(NamedTuple):
     """One caller's part of a batch."""
 
-    #: For each parameter, its values: encoded for Swift, and plain or `Packed` for Python.
+    #: For each parameter, its values: encoded for Swift, and plain or `Packed` for Python. A part of
+    #: another batch is its future, until `filled` replaces that.
     values: list[list[Any]]
     #: The keywords of the last parameters.
     names: tuple[str, ...]
@@ -59,12 +61,15 @@ def whole(
 def columns(
     engine: Engine, lists: Sequence[Sequence[Any]], names: tuple[str, ...], is_swift: bool
 ) -> Columns | None:
-    """A caller's values for each parameter. None if there are futures among them."""
+    """A caller's values for each parameter. None if there are other futures among them."""
     values, size = [], 0
     for given in lists:
         column: list[Any] = []
         for value in given:
             kind = type(value)
+            if kind not in PLAIN and isinstance(value, BatchedFuture) and value.sequence_in(engine) < 0:
+                column.append(value)
+                continue
             if is_swift:
                 packed = neutral_arguments(engine, (value,), {}, aligns=False)
                 # This leaves out the header of the list of arguments.
@@ -83,6 +88,25 @@ def columns(
     if size > limits.PAYLOAD_BYTES_MAX:
         raise LimitExceeded(too_large(size), size)
     return Columns(values, names, size)
+
+
+def filled(engine: Engine, given: Packed | Columns, late: Sequence[Any], is_swift: bool) -> Packed | Columns:
+    """The same arguments with the `late` calls among them, which have ended. Raises the error of one."""
+    for call in late:
+        if isinstance(call, BatchedFuture) or call.cancelled():
+            call.result()
+    if isinstance(given, Packed):
+        tasks = [late[-1 - one].sequence_in(engine) if one < 0 else one for one in given.dependencies]
+        return given._replace(dependencies=tasks)
+    size = given.size
+    for column in given.values:
+        for place, call in enumerate(column):
+            if isinstance(call, BatchedFuture):
+                part = columns(engine, [(call.result(),)], (), is_swift)
+                assert part is not None, "no result contains a future"
+                column[place] = part.values[0][0]
+                size += part.size
+    return given._replace(size=size)
 
 
 def joined(method: str, parts: Sequence[Columns], is_swift: bool, keep: Keep) -> Packed:

@@ -1,7 +1,8 @@
 """Runs the queue of a pool: finds the tasks that have ended, and sends the calls that may follow.
 
 It has no thread. A step is taken by whoever submits a call, reads an answer or drives the link. Steps never
-wait and run no code of the user. A thread that finds another one in a step leaves its work to that one.
+wait, and run no code of the user but to unpickle a batch. A thread that finds another one in a step leaves
+its work to that one.
 
 The lock of the pool comes after `lead_lock`, and before the other locks of `_session.ledger`.
 """
@@ -24,8 +25,9 @@ from ..._session.threads.subtasks import Attempt
 from ..._tasks.submitter import Submitter
 from ...errors import DeadlineExceeded, ForkedClientError
 from .. import limits
+from ..health import problems
 from ..serving import Serving
-from .core import ENDED, READY, UNKNOWN, CallQueue
+from .core import READY, UNKNOWN, CallQueue
 from .endings import Endings
 from .futures import BatchedFuture
 from .members import Replica
@@ -50,6 +52,7 @@ class Dispatcher:
         self.submitter, self.engine, self.ledger = submitter, submitter.engine, submitter.engine.ledger
         most = math.inf if serving.max_waiting is None else serving.max_waiting
         self.queue: CallQueue[Call] = CallQueue(most, serving.batch_wait)  # type: ignore[arg-type]
+        self.queue.splits_failed_batches = serving.split_failed_batches
         self.lock = reentrant_lock()
         #: The members of the queue, with those that are starting or finishing their last calls.
         self.members: Sequence[Replica] = ()
@@ -63,7 +66,7 @@ class Dispatcher:
         self.is_ahead = False
         self.expires_at = math.inf
         self.sender = Sender(submitter, self.queue)
-        self._endings = Endings(self.queue, self.sender, splits=serving.split_failed_batches)
+        self._endings = Endings(self.queue, self.sender)
         self._recalls = Recalls(self.queue, self.sender)
         self._short_cut = ShortCut(self.queue, self.sender)
         self._is_due = self._is_thorough = self._was_interrupted = False
@@ -141,19 +144,20 @@ class Dispatcher:
             self._look_at = self._recalls.look(self.members, now)
         if queue.overdue:
             self._recalls.take_back(now)
-        if queue.waiting:
-            self.send(queue.dispatch(now), fresh)
-        if not queue.waiting:
+        if flights_made := queue.dispatch(now):
+            self.send(flights_made, fresh)
+        has_waiting = bool(queue.waiting)
+        if not has_waiting:
             queue.is_series = False
         if queue.overdue:
             queue.doubt()
-        is_busy, is_ahead = bool(queue.waiting or self.parked or self._endings.fetching), True
+        is_busy, is_ahead = bool(has_waiting or self.parked or self._endings.fetching), True
         for member in self.members:
             count = len(member.flights)
             is_busy, is_ahead = is_busy or count > 0, is_ahead and count > member.places + _FEW_FLIGHTS
             if member.state == UNKNOWN and self.sends_probes and (is_busy or self.ledger.refusal is None):
                 sender.probe(member, now)
-        self.is_ahead = is_ahead and not queue.waiting
+        self.is_ahead = is_ahead and not has_waiting
         self._plan(now, is_busy)
         # The link's driver comes back in time to look after the calls that the short cut sends.
         is_calm = self.is_active and not (queue.overdue or self._was_interrupted or queue.batch_wait)
@@ -166,11 +170,6 @@ class Dispatcher:
 
     def send(self, flights: Sequence[Any], fresh: Call | None = None) -> None:
         """Submit the tasks of new flights. The caller holds the lock."""
-        # The member answers these calls with the error that has ended it.
-        is_final = bool(flights) and flights[-1].member.state == ENDED
-        if is_final:
-            for flight in flights:
-                flight.calls[0].is_fixed = True
         self.sender.send_all(flights, fresh)
         self._look_at = min(self._look_at, self._recalls.due)
 
@@ -178,12 +177,12 @@ class Dispatcher:
         while self.unparked:
             call = self.unparked[0]
             if call in self.parked:
-                self.queue.waiting[call] = None
+                self.queue.add(call, now)
                 del self.parked[call]
             self.unparked.popleft()
         self._endings.take_fetched()
         if self.ledger.has_failed:
-            for call in [*self.queue.waiting, *self.parked.copy()]:
+            for call in [*self.queue.waiting.front(None), *self.parked.copy()]:
                 self._end_unsent(call, self.sender.not_run(call))
         if now >= self.expires_at:
             self._expire(now)
@@ -230,7 +229,8 @@ class Dispatcher:
     def open_calls(self) -> Iterator[Call]:
         """The calls that have not ended. The caller holds the lock."""
         flights = [*self._endings.fetching, *(one for member in self.members for one in member.flights)]
-        calls = [*(call for one in flights for call in one.calls), *self.queue.waiting, *self.parked.copy()]
+        unsent = [*self.queue.waiting.front(None), *self.parked.copy()]
+        calls = [*(call for one in flights for call in one.calls), *unsent]
         return (call for call in calls if not call.done())
 
     # Ending calls early.
@@ -239,20 +239,22 @@ class Dispatcher:
         self.expires_at, due = math.inf, math.inf
         for call in self.open_calls():
             seconds, flight = call.kind.deadline, call.flight
-            if seconds is None or (flight is not None and flight.sent_at - call.arrived < _AT_ONCE_SECONDS):
+            is_sent_at_once = flight is not None and flight.sent_at - call.arrived < _AT_ONCE_SECONDS
+            if seconds is None or (is_sent_at_once and not call.kind.batch_size):
                 continue
             if now < call.arrived + seconds:
                 due = min(due, call.arrived + seconds)
                 continue
             words = f"a call of {call.kind.options.name} did not end within its deadline of {seconds:g} s"
-            if callbacks := self._leave(call, DeadlineExceeded(f"{words} and was given up")):
+            error = DeadlineExceeded("; ".join([f"{words} and was given up", *problems(self.queue.members)]))
+            if callbacks := self._leave(call, error):
                 self.ledger.call_back(call, callbacks)
         # Each search goes through all calls.
         self.expires_at = min(self.expires_at, max(due, now + limits.POOL_AHEAD_SECONDS))
 
     def _end_unsent(self, call: Call, error: BaseException) -> None:
         self.sender.fail(call, error)
-        self.queue.waiting.pop(call, None)
+        self.queue.waiting.discard(call)
         self.parked.pop(call, None)
 
     def _leave(self, call: Call, error: BaseException) -> Any:
@@ -272,7 +274,7 @@ class Dispatcher:
                         self.engine.outbox.add(client_records.cancel(task.sequence, wire.EVEN_IF_RUNNING))
                     self.engine.link.has_given_up = self.sender.has_unsent = True
                     callbacks += ledger.give_up(task, error if task is call else None)
-        self.queue.waiting.pop(call, None)
+        self.queue.waiting.discard(call)
         self.parked.pop(call, None)
         self.sender.has_settled = True
         finish(call)
@@ -296,7 +298,7 @@ class Dispatcher:
                 callbacks = self._leave(call, CancelledError())
             elif task is not None and not call.may_have_run and _is_alone(call):
                 with outcome_lock:
-                    task.is_fixed = True
+                    call.flight.is_cancelled = True
             else:
                 task = None
         if task is not None and not task.sequence:
@@ -329,7 +331,8 @@ class Dispatcher:
         """Send those of these calls that wait, although no member may be free."""
         with self.lock:
             try:
-                waiting = [call for call in calls if call in self.queue.waiting or call in self.parked]
+                unsent = (call for call in calls if call in self.queue.waiting or call in self.parked)
+                waiting = [call for call in unsent if not call.late]
                 flights = self.queue.force(waiting, _monotonic())
                 for call in waiting:
                     self.parked.pop(call, None)
@@ -396,8 +399,7 @@ class Dispatcher:
             with outcome_lock:
                 for member in self.members:
                     for flight in member.flights:
-                        if flight.task is not None:
-                            flight.task.is_fixed = True
+                        flight.is_cancelled = flight.task is not None
             for call in self.open_calls():
                 if self._task_of(call) is None:
                     self._end_unsent(call, CancelledError())

@@ -6,9 +6,10 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from ..._session.task_table import is_unfetched
+from ...errors import ResultNotLoadable
 from ..health import take_answer
-from .core import ENDED, PROBED, UNKNOWN, CallQueue, Flight
-from .futures import BLAMELESS, SUSPECT, BatchedFuture
+from .core import CRASHED, ENDED, LOST, PROBED, RAISED, UNKNOWN, UNSERVED, CallQueue, Flight
+from .futures import BatchedFuture
 from .members import Replica
 from .sending import Call, Sender, finish
 
@@ -19,8 +20,8 @@ _NOT_OF_INPUTS: Final = ("dependencyFailed", "initializerFailed", "functionNotLo
 class Endings:
     """Each step can be repeated after an interrupt. The caller holds the lock of the pool."""
 
-    def __init__(self, queue: CallQueue[Call], sender: Sender, *, splits: bool) -> None:
-        self._queue, self._sender, self._splits = queue, sender, splits
+    def __init__(self, queue: CallQueue[Call], sender: Sender) -> None:
+        self._queue, self._sender = queue, sender
         self._engine = sender.engine
         #: Batches whose large values are on their way.
         self.fetching: list[Flight[Any]] = []
@@ -72,24 +73,12 @@ class Endings:
 
     def _returned(self, flight: Flight[Any], now: float) -> None:
         calls = self._still_wanted(flight)
-        status, reason = flight.returned or ("", "")
-        if reason == "dependencyFailed":
+        if flight.returned == UNSERVED:
             flight.member.state = ENDED
-        waiting = []
         for call in calls:
-            call.may_have_run |= status == "lost"
-            is_suspect = reason == SUSPECT or (reason == BLAMELESS and (call.losses or flight.has_begun))
-            # Neighbours in a batch are not to blame for what only one of them may have done.
-            if reason in (SUSPECT, BLAMELESS) and not (is_suspect and len(flight.calls) > 1):
-                call.losses += 1
-            if is_suspect:
-                # It must not reach another member.
-                alone = self._queue.assign(flight.member, (call,), now, True)
-                alone.has_begun = True
-                self._sender.send(alone, None)
-            else:
-                waiting.append(call)
-        self._queue.put_back(waiting)
+            call.may_have_run |= flight.returned in (LOST, CRASHED)
+        for alone in self._queue.again(flight, calls, flight.returned, now):
+            self._sender.send(alone, None)
         self._queue.drop(flight, is_suspect=True)
         if flight.task.flight is flight:
             flight.task.flight = None
@@ -108,22 +97,16 @@ class Endings:
         if is_unfetched(task):
             self._engine.fetch(task)
             self.fetching.append(flight)
-            return
-        outcome = task.outcome if task.has_failed() and len(flight.calls) > 1 else None
-        if outcome is None or outcome.reason in _NOT_OF_INPUTS:
-            self._deliver(flight)
-        elif self._splits and (outcome.status == "exception" or outcome.reason == "limitExceeded"):
-            self._queue.split(self._again(flight))
         else:
             self._deliver(flight)
 
-    def _again(self, flight: Flight[Any]) -> list[Any]:
-        calls = self._still_wanted(flight)
-        for call in calls:
-            call.may_have_run = True
-        return calls
-
     def _deliver(self, flight: Flight[Any]) -> None:
+        if self._queue.repeats(flight, RAISED) and _has_bad_input(flight.task):
+            calls = self._still_wanted(flight)
+            for call in calls:
+                call.may_have_run = True
+            self._queue.again(flight, calls, RAISED, flight.sent_at)
+            return
         task, call_back = flight.task, self._engine.ledger.call_back
         for call in flight.calls:
             if not call.done():
@@ -158,3 +141,14 @@ class Endings:
             member.was_ready = True
             self._queue.answered(member, member.probed_at, now)
             member.probe = None
+
+
+def _has_bad_input(batch: Call) -> bool:
+    """Whether smaller batches would spare some of its callers an error."""
+    if batch.run_seconds() is not None:
+        # Once a caller has its part, it is too late to find that another one spoils the pickle.
+        return isinstance(batch.exception(), ResultNotLoadable)
+    outcome = batch.outcome
+    if outcome is None or outcome.reason in _NOT_OF_INPUTS:
+        return False
+    return outcome.status == "exception" or outcome.reason == "limitExceeded"

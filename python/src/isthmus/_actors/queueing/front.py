@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 import pickle
 import sys
 import threading
 import time
-from collections.abc import Sequence
+from collections import deque
+from collections.abc import Callable, Sequence
 from concurrent.futures import CancelledError
 from contextvars import copy_context
 from functools import partial
@@ -32,10 +34,11 @@ from ..._values.pickling.packing import PROTOCOL, Packed
 from ...errors import LimitExceeded, PoolFull
 from ...future import Future
 from .. import limits
+from ..health import problems
 from ..serving import Serving
 from . import arguments
 from .dispatcher import Dispatcher
-from .futures import BatchedFuture, QueuedFuture
+from .futures import BatchedFuture, QueuedFuture, encoding
 from .members import Form
 from .sending import Call
 from .waiters import Awaiter, LoopReader, Sleeper
@@ -57,7 +60,9 @@ class Front(Dispatcher):
 
     def __init__(self, submitter: Submitter, serving: Serving | None) -> None:
         super().__init__(submitter, serving or Serving())
-        self.is_serving = serving is not None
+        self.is_serving = self.queue.reorders = serving is not None
+        #: The parked calls whose `late` inputs have ended.
+        self.unfilled: deque[Call] = deque()
         #: The size of the arguments of all calls so far.
         self._bytes = 0
         #: Up to this total, the waiting calls are known to be within the client's limit of bytes.
@@ -77,12 +82,13 @@ class Front(Dispatcher):
         if waiting or self.parked or self.ledger.refusal is not None:
             self._check(is_bulk)
         packed: Any = None
+        late: Sequence[Call] = ()
         try:
             if form.is_plain and not kwargs and (_are_plain(map(type, args)) or _are_small(args)):
                 packed = _dumps((args, kwargs), PROTOCOL), (), ()
             if packed is None or len(packed[0]) >= client_limits.INLINE_BYTES_MAX:
                 keep = self.submitter.keep if len(waiting) < limits.POOL_SEGMENTS_MAX else bytes
-                packed = arguments.whole(self.engine, args, kwargs, form.function is None, keep)
+                packed, late = self._encode(arguments.whole, args, kwargs, form.function is None, keep)
         except Exception as error:
             raise_if_from_handler(error)
             # The usual way knows the handles of other engines, and explains all other failures.
@@ -93,7 +99,7 @@ class Front(Dispatcher):
         call.is_bulk = is_bulk
         data, buffers, dependencies = packed
         call.is_plain = form.is_plain and not buffers and len(data) < client_limits.INLINE_BYTES_MAX
-        return self._add(call, packed.size if buffers else len(data), dependencies)
+        return self._add(call, packed.size if buffers else len(data), dependencies, late)
 
     def submit_rows(
         self,
@@ -107,12 +113,11 @@ class Front(Dispatcher):
         self._check(is_bulk)
         is_swift, count = form.function is None, len(lists) - len(names)
         try:
-            part: Any = arguments.columns(self.engine, lists, names, is_swift)
+            part, late = self._encode(arguments.columns, lists, names, is_swift)
             if part is None:
                 named = dict(zip(names, map(list, lists[count:]), strict=True))
-                part = arguments.whole(
-                    self.engine, (form.method, *map(list, lists[:count])), named, is_swift, bytes
-                )
+                args = (form.method, *map(list, lists[:count]))
+                part, late = self._encode(arguments.whole, args, named, is_swift, bytes)
         except LimitExceeded:
             raise
         except neutral.NeutralError as error:
@@ -125,17 +130,53 @@ class Front(Dispatcher):
             return self.submitter.failed(not_serializable(self.engine, error, method, values[:count], shown))
         call: BatchedFuture[Any] = BatchedFuture(self.engine, self, form, part, _monotonic())
         is_alone = type(part) is Packed
-        call.group = object() if is_alone else (form, count, names)
+        call.group = object() if is_alone else (form.batch_key, count, names)
+        call.size = part.size
         call.batch, call.rows, call.is_bulk = None, len(lists[0]), is_bulk
         if has_lists:
             call.has_lists = True
-        return self._add(call, part.size, part.dependencies if is_alone else ())
+        return self._add(call, part.size, part.dependencies if is_alone else (), late)
+
+    def _encode(self, encode: Callable[..., Any], *args: Any) -> tuple[Any, Sequence[Call]]:
+        """The encoded arguments, and the calls among them that `_fill` has to put in."""
+        late: dict[Call, int] = {}
+        outer = getattr(encoding, "late", None)
+        try:
+            encoding.late = late if self.is_serving else None
+            return encode(self.engine, *args), list(late)
+        finally:
+            encoding.late = outer
+
+    def _fill(self, call: Call) -> None:
+        """The inputs of a parked call have ended. This runs code of the user, so no step can do it."""
+        given, late = call.arguments, call.late
+        if given is None or not late:
+            return
+        try:
+            made = arguments.filled(self.engine, given, late, call.kind.function is None)
+        except BaseException as error:
+            raise_if_from_handler(error)
+            if isinstance(error, KeyboardInterrupt):
+                raise
+            with self.lock:
+                self._end_unsent(call, error)
+            return
+        call.arguments = made
+        call.size = made.size
+        call.late = ()
+        self.unparked.append(call)
+
+    def fill_calls(self) -> None:
+        """Let the calls in `unfilled` wait for a member."""
+        while self.unfilled:
+            self._fill(self.unfilled.popleft())
+        self.step()
 
     def _check(self, is_bulk: bool) -> None:
         """Raise the reason why no call can be added, or wait until the client's limits allow one."""
         ledger, waiting = self.ledger, self.queue.waiting
         if ledger.refusal is None and (waiting or self.parked):
-            if len(waiting) >= self.queue.max_waiting and not is_bulk:
+            if len(waiting) >= self.queue.max_waiting and not is_bulk and self._is_full():
                 # Encoding the arguments would be most of the cost of a refusal.
                 self._refuse_if_full(None)
             is_many = len(waiting) + len(self.parked) >= ledger.credit.most[0]
@@ -144,18 +185,21 @@ class Front(Dispatcher):
         if ledger.refusal is not None:
             raise self.submitter.refusal()
 
+    def _is_full(self) -> bool:
+        return 0 < self.queue.max_waiting <= self.queue.waiting.limited()
+
     def _has_room(self) -> bool:
         tasks, size = self.ledger.credit.most
         waiting, parked = self.queue.waiting, self.parked
         try:
-            first = next(iter(waiting or parked), None)
+            first = next(iter(waiting.front(1) or parked), None)
         except RuntimeError:
             # Another thread has changed it at this moment.
             return True
         self._bytes_allowed = (self._bytes if first is None else first.offset) + size
         return len(waiting) + len(parked) < tasks and self._bytes < self._bytes_allowed
 
-    def _add(self, call: Call, size: int, dependencies: Sequence[int]) -> Future[Any]:
+    def _add(self, call: Call, size: int, dependencies: Sequence[int], late: Sequence[Call]) -> Future[Any]:
         form, queue = call.kind, self.queue
         call.offset = self._bytes
         self._bytes += size
@@ -164,21 +208,26 @@ class Front(Dispatcher):
                 return self.submitter.failed(CancelledError("a future among its arguments was cancelled"))
             call.is_plain = False
             self._note_circumstances(call, dependencies)
+        if late:
+            call.late = late
+            call.inputs = [*call.inputs, *late]
         try:
             if call.inputs and self._park(call):
                 count = 1
             else:
-                queue.waiting[call] = None
+                queue.add(call, call.arrived)
                 count = len(queue.waiting)
-            if (call.is_bulk and not self.is_serving) or (count == _SERIES_CALLS and self._is_series()):
+            is_due = (count == 1 and not self.is_ahead) or queue.due < math.inf
+            if call.is_bulk or (count == _SERIES_CALLS and self._is_series()):
                 queue.is_series = True
             if form.deadline is not None and call.arrived + form.deadline < self.expires_at:
-                self.expires_at, count = call.arrived + form.deadline, 1
+                self.expires_at = call.arrived + form.deadline
+                is_due = True
             if self.ledger.detached:
                 self.fix(call)
-            elif (count == 1 and not self.is_ahead) or queue.batch_wait or not count % _CALLS_PER_STEP:
+            elif is_due or not count % _CALLS_PER_STEP:
                 self._start(call)
-            if len(queue.waiting) > queue.max_waiting and not call.is_bulk:
+            if count > queue.max_waiting and not call.is_bulk and queue.is_over_limit:
                 self._refuse_if_full(call)
         except PoolFull:
             raise
@@ -191,7 +240,7 @@ class Front(Dispatcher):
 
     def _is_series(self) -> bool:
         """Whether nobody waits for the waiting calls. A service is promised a free actor for each."""
-        calls = self.queue.front(_SERIES_CALLS)
+        calls = self.queue.waiting.front(_SERIES_CALLS)
         return not self.is_serving and not self._threads and all(call.waiter is None for call in calls)
 
     def _note_circumstances(self, call: Call, dependencies: Sequence[int]) -> None:
@@ -244,26 +293,30 @@ class Front(Dispatcher):
         self.catch_up()
         with self.lock:
             if call is None:
-                is_full = 0 < queue.max_waiting <= len(queue.waiting)
-            elif is_full := len(queue.waiting) > queue.max_waiting and call in queue.waiting:
-                del queue.waiting[call]
+                is_full = self._is_full()
+            elif is_full := queue.is_over_limit and call in queue.waiting:
+                queue.waiting.discard(call)
         if self._is_due:
             self.step()
         if is_full:
             member: Any = queue.members[0]
-            raise PoolFull(
+            words = (
                 f"no actor of the pool of {member.target.about.type} is free, and max_waiting "
                 f"({queue.max_waiting}) calls are waiting. The call was not made: try again later"
             )
+            raise PoolFull("; ".join([words, *problems(queue.members)]))
 
     def _park(self, call: Call) -> bool:
         """Let the call wait outside the queue for its inputs. Returns false if all have ended."""
         with outcome_lock:
             inputs = [future for future in call.inputs if not future.done()]
-            if inputs:
+            is_parked = bool(inputs or call.late)
+            if is_parked:
                 self.parked[call] = None
                 _Inputs(self, call, inputs)
-        return bool(inputs)
+        if is_parked and not inputs:
+            self._fill(call)
+        return is_parked
 
     def _parent_ends(self, attempt: Attempt, how: task_end.How) -> None:
         """Like its other tasks, the calls of a task are cancelled with it, or must reach the scheduler."""
@@ -310,6 +363,10 @@ class Front(Dispatcher):
         engine = self.engine
         self._threads += 1
         try:
+            if (late := call.late) and threading.current_thread() is engine.lead.thread:
+                # A callback waits, in the thread that would fill the call.
+                engine.wait_for(Condition(lambda: all(one.done() for one in (*late, *call.inputs))), timeout)
+                self.fill_calls()
             if call.flight is None or call.flight.task is not call or not call.sequence:
                 timeout = self._wait_briefly(call, timeout)
             if (flight := call.flight) is not None:
@@ -430,8 +487,8 @@ class _Inputs:
         self._left.discard(id(future))
         front = self._front
         if not self._left and front is not None:
-            front.unparked.append(self._call)
-            front.engine.later(front.step)
+            (front.unfilled if self._call.late else front.unparked).append(self._call)
+            front.engine.later(front.fill_calls)
             self._front = None
             del self._call
 

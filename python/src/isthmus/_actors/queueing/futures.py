@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import array
 import sys
+import threading
 from collections.abc import Generator, Sequence
 from concurrent.futures._base import FINISHED, PENDING, RUNNING
 from contextvars import Context
@@ -29,16 +30,17 @@ from ..._session.task_table import (
 from ..._session.threads.engine import Engine
 from ..._values import outcomes
 from ...future import Future
+from .core import CRASHED, LOST, RECALLED, UNSERVED
 from .members import Form
+from .waiting import USUAL_RANK
 
 T = TypeVar("T")
 
 #: Reads from the head of an outcome for how many microseconds the task ran.
 _unpack_ran: Final = Struct("<28xI").unpack_from
-#: Whether a lost call may be why its member has died. It is not if somebody else has killed the process.
-SUSPECT, BLAMELESS = "suspect", "blameless"
-#: As often as the scheduler repeats a task whose executor has died.
-_LOSSES_MAX: Final = 2
+#: While a pool with `serving` encodes a call, `late` collects the calls among its arguments that have no task
+#: to depend on yet. The pool waits for these, so that the caller need not.
+encoding: Final = threading.local()
 
 
 class Waiter(Protocol):
@@ -56,6 +58,7 @@ class Pool(Protocol):
 
     #: Whether the id of a call may be empty.
     is_serving: bool
+    queue: Any
 
     def cancel(self, call: QueuedFuture[Any], running: bool) -> bool:
         """See `Future.cancel`."""
@@ -96,8 +99,13 @@ class QueuedFuture(Future[T]):
     #: See `core.Call`.
     group: object = None
     rows = 1
+    size = losses = 0
+    rank = USUAL_RANK
+    has_crashed = False
     #: The futures among its arguments. They must exist until its task does.
     inputs: Sequence[Future[Any]] = ()
+    #: Those among them that still have to be put into its arguments; see `encoding`.
+    late: Sequence[QueuedFuture[Any]] = ()
     #: What the hooks have added at `submit`.
     envelope = b""
     #: Inside a task: the attempt that has made the call, and the context of its thread or coroutine.
@@ -107,8 +115,6 @@ class QueuedFuture(Future[T]):
     cell = -1
     #: Whether an earlier task may have run it.
     may_have_run = False
-    #: How often the pool has repeated it because its member had died.
-    losses = 0
 
     def __init__(self, engine: Engine, pool: Pool | None, kind: Form, arguments: Any, now: float) -> None:
         # As in `Future`, whose constructor would cost another call.
@@ -157,9 +163,16 @@ class QueuedFuture(Future[T]):
         if pool is not None and self._owner is client:
             # In a pool with `serving`, it may still be repeated as another task.
             if pool.is_serving and not self.done():
+                if number := self._late_number():
+                    return number
                 self._wait(None)
             pool.fix(self)
         return super().sequence_in(client)
+
+    def _late_number(self) -> int:
+        """The negative number that stands for its task in a pool's call; 0 outside of `encoding`."""
+        late = getattr(encoding, "late", None)
+        return 0 if late is None else late.setdefault(self, -1 - len(late))
 
     def stack(self) -> str:
         """See `Future`."""
@@ -220,38 +233,35 @@ class QueuedFuture(Future[T]):
         flight, ledger, sequence = self.flight, self._owner.ledger, self.sequence
         if self.is_fixed or flight is None or sequence in ledger.unanswered:
             return False
-        status, reason = wire.STATUSES[head.status], wire.REASONS[head.reason]
-        code = outcomes.code_of(head)
-        if loss := self._loss(status, reason, code):
-            status, reason = "lost", loss
-        elif reason == "dependencyFailed":
-            if flight.has_begun or code != outcomes.ACTOR_ENDED_BEFORE_CALL:
-                return False
-        elif not flight.is_asked or reason != "clientRequest":
-            return False
-        elif status == "cancelled" and self._state == RUNNING:
-            # The pool's request was refused, so this is that of somebody else.
+        setback, pool = self._setback(head), flight.calls[0].pool
+        if not setback or pool is None or not pool.queue.repeats(flight, setback):
             return False
         # No calls in these lines; see `interrupts`.
-        flight.returned = (status, reason)
+        flight.returned = setback
         self.sequence, self._state = 0, PENDING
         ledger.credit.bytes_finished += self._size
         ledger.released += (sequence,)
         del ledger.table[sequence]
         return True
 
-    def _loss(self, status: str, reason: str, code: str) -> str:
-        """`SUSPECT` or `BLAMELESS` if the pool has to repeat its calls; otherwise empty."""
-        calls, kind = self.flight.calls, self.kind
-        if not kind.pool_repeats or (
-            len(calls) == 1 and (kind.options.retries or calls[0].losses >= _LOSSES_MAX)
-        ):
+    def _setback(self, head: wire.OutcomeHead) -> str:
+        """Empty if another task would not help, or is not wanted."""
+        status, reason, code = wire.STATUSES[head.status], wire.REASONS[head.reason], outcomes.code_of(head)
+        flight = self.flight
+        if reason == "clientRequest":
+            # If it runs, the pool's request was refused, and this is that of somebody else.
+            is_own = flight.is_asked and not (status == "cancelled" and self._state == RUNNING)
+            return RECALLED if is_own and not flight.is_cancelled else ""
+        if code == outcomes.ACTOR_ENDED_BEFORE_CALL:
+            return "" if flight.is_cancelled else UNSERVED
+        if len(flight.calls) == 1 and self.kind.options.retries:
+            # The scheduler has repeated it.
             return ""
         has_crashed = reason == "executorCrashed" and code != outcomes.EXECUTOR_KILLED_FROM_OUTSIDE
         if reason == "memoryLimit" or has_crashed:
-            return SUSPECT
+            return CRASHED
         is_lost = status == "lost" and reason in ("executorCrashed", "workerLost", "notIdempotent")
-        return BLAMELESS if is_lost or code == outcomes.ACTOR_ENDED_DURING_CALL else ""
+        return LOST if is_lost or code == outcomes.ACTOR_ENDED_DURING_CALL else ""
 
     def has_lost_actor(self) -> bool:
         """Whether its task has failed because its actor has ended."""
@@ -293,7 +303,7 @@ class QueuedFuture(Future[T]):
 class BatchedFuture(QueuedFuture[T]):
     """One caller's part of a batch. It shows the sequence number of the batch's task."""
 
-    __slots__ = ("batch", "first", "group", "rows", "total")
+    __slots__ = ("batch", "first", "group", "rows", "size", "total")
 
     #: Whether the caller has passed lists, and gets a list.
     has_lists = False
@@ -347,6 +357,8 @@ class BatchedFuture(QueuedFuture[T]):
         """See `Future`. No task has this value alone, so it is awaited, and sent with `put`."""
         if self._owner is not client:
             return Future.sequence_in(self, client)
+        if number := self._late_number():
+            return number
         if self.cancelled() or not self._ends_uncancelled():
             return 0
         if self.has_failed():

@@ -22,12 +22,16 @@ class Form(Kind):
         self, method: str, options: TaskOptions, function: Callable[..., Any] | None, batch_size: int = 0
     ) -> None:
         assert options.role is not None, "a call names an actor"
-        super().__init__(batch_size, is_stream=options.role.is_stream)
-        self.method, self.options, self.function, self.role = method, options, function, options.role
+        role = options.role
+        super().__init__(method, batch_size, is_stream=role.is_stream, priority=options.priority or 0)
         self.deadline, self.limits = options.deadline, options.time_limits
+        if batch_size and options.deadline is not None:
+            # The pool keeps each caller's deadline itself, so that the others stay in the batch.
+            options = replace(options, deadline=None)
+        self.options, self.function, self.role = options, function, role
         self.is_plain = function is not None and not self.is_stream
-        #: Whether the pool repeats a lost call, which may then go to another member. The scheduler must not.
-        self.pool_repeats = False
+        #: Only the calls of forms with equal keys share a batch.
+        self.batch_key = f"{method} {replace(options, role=None)!r}" if batch_size else ""
 
     def __repr__(self) -> str:
         return str(self.options.name)

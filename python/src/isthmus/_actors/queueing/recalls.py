@@ -35,7 +35,6 @@ class Recalls:
 
     def _ask(self, flight: Flight[Call]) -> None:
         outbox = self._engine.outbox
-        flight.is_asked = True
         sequence = flight.task.sequence
         if sequence:
             with outbox.lock:
@@ -45,7 +44,9 @@ class Recalls:
 
 def _is_unbegun(flight: Flight[Call]) -> bool:
     task = flight.task
-    return task is not None and bool(task.sequence) and not (task.is_fixed or task.running() or task.done())
+    if task is None or not task.sequence or flight.is_cancelled:
+        return False
+    return not (task.is_fixed or task.running() or task.done())
 
 
 def is_being_recalled(task: Call) -> bool:

@@ -24,7 +24,7 @@ from ..._values.pickling.packing import Packed
 from ...errors import ClusterError, LimitExceeded, SessionLost
 from ...options import ActorRole, SwiftFunction, TaskOptions
 from . import arguments
-from .core import PROBED, CallQueue, Flight
+from .core import PROBED, RAISED, CallQueue, Flight
 from .futures import BatchedFuture, QueuedFuture
 from .members import Form, Replica
 
@@ -129,7 +129,7 @@ class Sender:
             parts = [call.arguments for call in calls]
             packed = arguments.joined(form.method, parts, form.function is None, self.submitter.keep)
         task: Call = QueuedFuture(self.engine, None, form, None, 0)
-        task.flight, task.is_fixed = flight, first.is_fixed
+        task.flight = flight
         set_limits(task, form.limits)
         for call in calls:
             call.batch, call.first = task, total
@@ -178,7 +178,7 @@ class Sender:
     def _give_up(self, flight: Flight[Call], error: Exception) -> None:
         calls = [call for call in flight.calls if not call.done()]
         if isinstance(error, LimitExceeded) and len(calls) > 1:
-            self._queue.split(calls)
+            self._queue.again(flight, calls, RAISED, flight.sent_at)
         else:
             for call in calls:
                 self.fail(call, self.not_run(call) if self._ledger.has_failed else error)
@@ -241,6 +241,6 @@ def finish(call: Call) -> None:
         waiter.ended()
     call.arguments = call.flight = call.waiter = None
     if call.inputs:
-        call.inputs = ()
+        call.inputs = call.late = ()
     if not call.kind.batch_size:
         call.pool = None

@@ -67,11 +67,9 @@ class ShortCut:
         if len(free) > 1:
             free.sort(key=_last_use)
         for member in free:
-            # Unlike `next`, this lets no other thread add a call in between.
-            for call in waiting:  # noqa: B007
-                break
-            else:
+            if not (front := waiting.front(1)):
                 return True
+            (call,) = front
             number = self._numbers.get(call.kind.function)
             credit = ledger.credit
             if (
@@ -79,9 +77,9 @@ class ShortCut:
                 or credit.bytes_submitted + _SIZE_MAX > credit.granted_bytes
             ):  # fmt: skip
                 return False
-            member.flights[flight := Flight(member, (call,), now)] = None
+            member.flights[flight := Flight(member, front, now)] = None
             call.flight, flight.task = flight, call
-            del waiting[call]
+            waiting.discard(call)
             self.sent_at = member.used_at = now
             options, data = member.options(call.kind), call.arguments[0]
             try:
@@ -98,4 +96,4 @@ class ShortCut:
             if line is None:
                 self._sender.has_unsent = True
                 return False
-        return not waiting or (len(waiting) < _BACKLOG and not queue.is_series)
+        return len(waiting) < (1 if queue.is_series else _BACKLOG)
