@@ -83,9 +83,13 @@ package struct Assembly {
             workerService.map { [.init(service: $0, successTerminationBehavior: .ignore)] } ?? []
         let slots = workerConfiguration.slots * (scaledMax ?? 1)
         defer { if isEmbedded { removeDirectory(directory) } }
+        func beforeStop() {
+            ProcessStop.announce()
+            workerService?.stop()
+        }
         // The services are stopped in reverse order, so the control API still works while the worker drains.
         try await ServiceRunner(isEmbedded: isEmbedded, logger: Logger(label: "isthmus")).run(
-            process.services + own + backendServices, beforeStop: workerService?.stop
+            process.services + own + backendServices, beforeStop: beforeStop
         ) {
             let line = try await process.readyLine(slots: slots)
             try await workerService?.joined()

@@ -26,6 +26,15 @@ final class StopSignal: Sendable {
     }
 }
 
+/// Whether this process is being stopped at once. Its worker then leaves first, perhaps before the scheduler
+/// has read the goodbye of the client that owns the cluster, and that is no loss to warn of.
+package enum ProcessStop {
+    private static let announced = Atomic(false)
+
+    package static func announce() { announced.store(true, ordering: .releasing) }
+    static var isAnnounced: Bool { announced.load(ordering: .acquiring) }
+}
+
 /// The progress of a stop.
 enum StopProgress: Equatable {
     case serving
@@ -105,7 +114,9 @@ final class Shutdown: Part {
         }
         let canFinish = unfinished > 0 && status.slots + status.held > 0
         if !signal.isUrgent, now < until, canFinish || !results.areDelivered(to: clients) { return }
-        if unfinished > 0 {
+        // Actors never finish.
+        let actors = clients.flatMap { core.tasks(of: $0.handle) }.count { core.actor($0) != nil }
+        if unfinished > (ProcessStop.isAnnounced ? actors : 0) {
             logger.warning("scheduler ends with unfinished tasks", metadata: ["tasks": "\(unfinished)"])
             for client in clients { warnOfDroppedTasks(of: client) }
         }

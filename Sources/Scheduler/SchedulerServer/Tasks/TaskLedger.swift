@@ -226,7 +226,7 @@ final class TaskLedger: Part {
             firstCause: first, code: code)
         tasks.make(outcome, payload: payload, for: task)
         if let watchedName { telemetry.feed?.concluded(entry.id, named: watchedName, outcome, at: now) }
-        if status == .lost, reason != .clientRequest {
+        if status == .lost, reason != .clientRequest, !ProcessStop.isAnnounced {
             logger.warning("task lost", metadata: ["task": "\(entry.id)", "reason": "\(reason)"])
         }
         telemetry.publish(.taskFailed(entry.id, status, reason, detail: detail))
