@@ -19,7 +19,7 @@ from ..._base import limits
 from ..._session.threads.engine import Engine
 from ..._values.pickling.packing import PROTOCOL, Packed, neutral_arguments, pack, too_large
 from ...errors import LimitExceeded
-from .futures import BatchedFuture
+from .futures import BatchedFuture, Late, collecting
 
 #: Values of these types never change, and contain nothing that `pack` has to look for.
 PLAIN: Final = frozenset({type(None), bool, int, float, complex, str})
@@ -59,7 +59,7 @@ def whole(
 
 
 def columns(
-    engine: Engine, lists: Sequence[Sequence[Any]], names: tuple[str, ...], is_swift: bool
+    engine: Engine, lists: Sequence[Sequence[Any]], names: tuple[str, ...], is_swift: bool, late: Late
 ) -> Columns | None:
     """A caller's values for each parameter. None if there are other futures among them."""
     values, size = [], 0
@@ -67,20 +67,20 @@ def columns(
         column: list[Any] = []
         for value in given:
             kind = type(value)
-            if kind not in PLAIN and isinstance(value, BatchedFuture) and value.sequence_in(engine) < 0:
-                column.append(value)
-                continue
-            if is_swift:
-                packed = neutral_arguments(engine, (value,), {}, aligns=False)
-                # This leaves out the header of the list of arguments.
-                column.append(packed.data[1:])
-            elif kind in PLAIN or (kind is bytes and len(value) < OUT_OF_BAND_BYTES_MIN):
+            if not is_swift and (kind in PLAIN or (kind is bytes and len(value) < OUT_OF_BAND_BYTES_MIN)):
                 column.append(value)
                 size += len(value) if kind is str or kind is bytes else 0
                 continue
+            if isinstance(value, BatchedFuture) and collecting(late, value.sequence_in, engine) < 0:
+                column.append(value)
+                continue
+            if is_swift:
+                packed = collecting(late, neutral_arguments, engine, (value,), {}, aligns=False)
+                # This leaves out the header of the list of arguments.
+                column.append(packed.data[1:])
             else:
                 # With read-only copies, the pickle of the batch would make the arrays read-only.
-                column.append(packed := pack(engine, out_of_band(value), bytearray))
+                column.append(packed := collecting(late, pack, engine, out_of_band(value), bytearray))
             if packed.dependencies:
                 return None
             size += packed.size
@@ -102,7 +102,7 @@ def filled(engine: Engine, given: Packed | Columns, late: Sequence[Any], is_swif
     for column in given.values:
         for place, call in enumerate(column):
             if isinstance(call, BatchedFuture):
-                part = columns(engine, [(call.result(),)], (), is_swift)
+                part = columns(engine, [(call.result(),)], (), is_swift, {})
                 assert part is not None, "no result contains a future"
                 column[place] = part.values[0][0]
                 size += part.size

@@ -164,8 +164,8 @@ class CallQueue(Generic[C]):
         """Give waiting calls to the members that can take them."""
         made: list[Flight[C]] = []
         self.due = math.inf
-        while not self.is_paused and (front := self.waiting.front(1)):
-            (first,) = front
+        while self.waiting and not self.is_paused:
+            (first,) = front = self.waiting.front(1)
             member = self._free_member(first.kind.batch_size > 0 and self.batching.prefers_last)
             if member is None:
                 # Only the scheduler can say why a member has ended, so it gets the calls that are left.
@@ -271,7 +271,7 @@ class CallQueue(Generic[C]):
         member.flights[flight], member.used_at = None, now
         for call in calls:
             call.flight = flight
-            self.waiting.discard(call)
+        self.waiting.discard(*calls)
         return flight
 
     def least_busy(self) -> Member[C]:

@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import CancelledError
 from contextvars import copy_context
 from functools import partial
@@ -38,7 +38,7 @@ from ..health import problems
 from ..serving import Serving
 from . import arguments
 from .dispatcher import Dispatcher
-from .futures import BatchedFuture, QueuedFuture, encoding
+from .futures import BatchedFuture, Late, QueuedFuture, collecting
 from .members import Form
 from .sending import Call
 from .waiters import Awaiter, LoopReader, Sleeper
@@ -82,13 +82,15 @@ class Front(Dispatcher):
         if waiting or self.parked or self.ledger.refusal is not None:
             self._check(is_bulk)
         packed: Any = None
-        late: Sequence[Call] = ()
+        late: Late | None = {} if self.is_serving else None
         try:
             if form.is_plain and not kwargs and (_are_plain(map(type, args)) or _are_small(args)):
                 packed = _dumps((args, kwargs), PROTOCOL), (), ()
             if packed is None or len(packed[0]) >= client_limits.INLINE_BYTES_MAX:
                 keep = self.submitter.keep if len(waiting) < limits.POOL_SEGMENTS_MAX else bytes
-                packed, late = self._encode(arguments.whole, args, kwargs, form.function is None, keep)
+                packed = collecting(
+                    late, arguments.whole, self.engine, args, kwargs, form.function is None, keep
+                )
         except Exception as error:
             raise_if_from_handler(error)
             # The usual way knows the handles of other engines, and explains all other failures.
@@ -112,12 +114,13 @@ class Front(Dispatcher):
         """Add a part of a batch: a list for each parameter. The last parameters have these names."""
         self._check(is_bulk)
         is_swift, count = form.function is None, len(lists) - len(names)
+        late: Late = {}
         try:
-            part, late = self._encode(arguments.columns, lists, names, is_swift)
+            part: Any = arguments.columns(self.engine, lists, names, is_swift, late)
             if part is None:
                 named = dict(zip(names, map(list, lists[count:]), strict=True))
                 args = (form.method, *map(list, lists[:count]))
-                part, late = self._encode(arguments.whole, args, named, is_swift, bytes)
+                part = collecting(late, arguments.whole, self.engine, args, named, is_swift, bytes)
         except LimitExceeded:
             raise
         except neutral.NeutralError as error:
@@ -136,16 +139,6 @@ class Front(Dispatcher):
         if has_lists:
             call.has_lists = True
         return self._add(call, part.size, part.dependencies if is_alone else (), late)
-
-    def _encode(self, encode: Callable[..., Any], *args: Any) -> tuple[Any, Sequence[Call]]:
-        """The encoded arguments, and the calls among them that `_fill` has to put in."""
-        late: dict[Call, int] = {}
-        outer = getattr(encoding, "late", None)
-        try:
-            encoding.late = late if self.is_serving else None
-            return encode(self.engine, *args), list(late)
-        finally:
-            encoding.late = outer
 
     def _fill(self, call: Call) -> None:
         """The inputs of a parked call have ended. This runs code of the user, so no step can do it."""
@@ -199,7 +192,7 @@ class Front(Dispatcher):
         self._bytes_allowed = (self._bytes if first is None else first.offset) + size
         return len(waiting) + len(parked) < tasks and self._bytes < self._bytes_allowed
 
-    def _add(self, call: Call, size: int, dependencies: Sequence[int], late: Sequence[Call]) -> Future[Any]:
+    def _add(self, call: Call, size: int, dependencies: Sequence[int], late: Late | None) -> Future[Any]:
         form, queue = call.kind, self.queue
         call.offset = self._bytes
         self._bytes += size
@@ -209,7 +202,7 @@ class Front(Dispatcher):
             call.is_plain = False
             self._note_circumstances(call, dependencies)
         if late:
-            call.late = late
+            call.late = list(late)
             call.inputs = [*call.inputs, *late]
         try:
             if call.inputs and self._park(call):
@@ -217,7 +210,7 @@ class Front(Dispatcher):
             else:
                 queue.add(call, call.arrived)
                 count = len(queue.waiting)
-            is_due = (count == 1 and not self.is_ahead) or queue.due < math.inf
+            is_due = (count == 1 and not self.is_ahead) or (queue.due < math.inf and not self._is_deferred)
             if call.is_bulk or (count == _SERIES_CALLS and self._is_series()):
                 queue.is_series = True
             if form.deadline is not None and call.arrived + form.deadline < self.expires_at:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import array
 import sys
 import threading
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from concurrent.futures._base import FINISHED, PENDING, RUNNING
 from contextvars import Context
 from struct import Struct
@@ -38,9 +38,20 @@ T = TypeVar("T")
 
 #: Reads from the head of an outcome for how many microseconds the task ran.
 _unpack_ran: Final = Struct("<28xI").unpack_from
-#: While a pool with `serving` encodes a call, `late` collects the calls among its arguments that have no task
-#: to depend on yet. The pool waits for these, so that the caller need not.
-encoding: Final = threading.local()
+#: The calls of pools among the arguments of another one that have no task to depend on yet, each with the
+#: negative number that stands for that task. The pool waits for them, so that the caller need not.
+Late = dict["QueuedFuture[Any]", int]
+_encoding: Final = threading.local()
+
+
+def collecting(late: Late | None, encode: Callable[..., T], *args: Any, **kwargs: Any) -> T:
+    """Call a function that encodes arguments, and note the calls that it would wait for in `late`."""
+    outer = getattr(_encoding, "late", None)
+    try:
+        _encoding.late = late
+        return encode(*args, **kwargs)
+    finally:
+        _encoding.late = outer
 
 
 class Waiter(Protocol):
@@ -104,7 +115,7 @@ class QueuedFuture(Future[T]):
     has_crashed = False
     #: The futures among its arguments. They must exist until its task does.
     inputs: Sequence[Future[Any]] = ()
-    #: Those among them that still have to be put into its arguments; see `encoding`.
+    #: Those among them that still have to be put into its arguments; see `Late`.
     late: Sequence[QueuedFuture[Any]] = ()
     #: What the hooks have added at `submit`.
     envelope = b""
@@ -160,6 +171,9 @@ class QueuedFuture(Future[T]):
     def sequence_in(self, client: Any) -> int:
         """See `Future`."""
         pool = self.pool
+        if self in (getattr(_encoding, "late", None) or ()):
+            # It may have ended since it was first met among these arguments.
+            return self._late_number()
         if pool is not None and self._owner is client:
             # In a pool with `serving`, it may still be repeated as another task.
             if pool.is_serving and not self.done():
@@ -170,8 +184,8 @@ class QueuedFuture(Future[T]):
         return super().sequence_in(client)
 
     def _late_number(self) -> int:
-        """The negative number that stands for its task in a pool's call; 0 outside of `encoding`."""
-        late = getattr(encoding, "late", None)
+        """The negative number that stands for its task in a pool's call; 0 outside of `collecting`."""
+        late = getattr(_encoding, "late", None)
         return 0 if late is None else late.setdefault(self, -1 - len(late))
 
     def stack(self) -> str:

@@ -67,9 +67,9 @@ class ShortCut:
         if len(free) > 1:
             free.sort(key=_last_use)
         for member in free:
-            if not (front := waiting.front(1)):
+            if not waiting:
                 return True
-            (call,) = front
+            (call,) = front = waiting.front(1)
             number = self._numbers.get(call.kind.function)
             credit = ledger.credit
             if (

@@ -10,20 +10,15 @@ from typing import Any, Final
 USUAL_RANK: Final = 1
 
 
-class Waiting:
-    """The highest rank comes first, and within that the oldest call. Any thread may `add` one."""
+class Waiting(dict[Any, "OrderedDict[Any, None]"]):
+    """The highest rank comes first, and within that the oldest call. Any thread may `add` one.
 
-    __slots__ = ("_lanes",)
+    It maps each call to the lane of its rank. As a dict, it is counted without running Python code.
+    """
 
     def __init__(self) -> None:
-        self._lanes: dict[int, OrderedDict[Any, None]] = {USUAL_RANK: OrderedDict()}
-
-    def __len__(self) -> int:
-        lanes = self._lanes
-        return len(lanes[USUAL_RANK]) if len(lanes) == 1 else sum(map(len, lanes.values()))
-
-    def __contains__(self, call: Any) -> bool:
-        return call in self._lanes.get(call.rank, ())
+        self._usual: OrderedDict[Any, None] = OrderedDict()
+        self._lanes = {USUAL_RANK: self._usual}
 
     def limited(self) -> int:
         """How many count for `max_waiting`. Those of a map are bounded by the map."""
@@ -33,8 +28,8 @@ class Waiting:
         """The first calls; all for None."""
         while True:
             try:
-                if len(self._lanes) == 1:
-                    return list(islice(self._lanes[USUAL_RANK], count))
+                if len(self._usual) == len(self):
+                    return list(islice(self._usual, count))
                 calls: list[Any] = []
                 for rank in sorted(self._lanes, reverse=True):
                     calls += islice(self._lanes[rank], None if count is None else count - len(calls))
@@ -43,16 +38,20 @@ class Waiting:
                 continue
             return calls
 
-    def add(self, call: Any, *, is_first: bool = False) -> None:
+    def add(self, call: Any, is_first: bool = False) -> None:
         """Let a call wait behind the others of its rank, or before them."""
-        lane = self._lanes.get(call.rank)
-        if lane is None:
+        try:
+            lane = self._lanes[call.rank]
+        except KeyError:
             lane = self._lanes.setdefault(call.rank, OrderedDict())
+        # No calls in these lines, so that neither an interrupt nor another thread finds them half done.
+        self[call] = lane
         lane[call] = None
         if is_first:
             lane.move_to_end(call, last=False)
 
-    def discard(self, call: Any) -> None:
-        """Remove a call if it waits."""
-        if lane := self._lanes.get(call.rank):
-            lane.pop(call, None)
+    def discard(self, *calls: Any) -> None:
+        """Remove those of these calls that wait."""
+        for call in calls:
+            if call in self:
+                del self[call][call], self[call]
