@@ -514,7 +514,7 @@ folder(
             [
                 "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", "MetricStore", argumentParser,
                 "IsthmusLifecycle", logging, coreMetrics,
-            ], plugins: ["IsthmusBindings"])
+            ], plugins: ["IsthmusBindings"]),
     ])
 
 folder(

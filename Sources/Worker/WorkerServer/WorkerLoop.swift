@@ -70,8 +70,6 @@ package final class WorkerLoop {
     let selfWatch: SelfWatch
     let parts: RunningParts
     let environments: SessionEnvironments
-    /// An actor with the option `actor_code`, from the message about it until its attempt arrives.
-    var nextActor: (id: TaskID, code: UInt64)?
     var now = MonotonicClock.now
 
     init(

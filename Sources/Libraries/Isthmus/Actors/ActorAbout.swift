@@ -10,9 +10,10 @@ struct ActorAbout: Hashable, Sendable {
         /// Python's spelling. Both are in stored state.
         var repeatCallsOfPython: Bool?
         var hints: Bool?
+        var version: String?
 
         enum CodingKeys: String, CodingKey {
-            case language, type, hints
+            case language, type, hints, version
             case repeatCalls = "repeat"
             case repeatCallsOfPython = "repeat_calls"
         }
@@ -24,8 +25,10 @@ struct ActorAbout: Hashable, Sendable {
     let isSwift: Bool
     let repeatsCalls: Bool
     private let usesHints: Bool
+    /// For a member of a pool with a name: the digest of what it was made from.
+    let version: String?
 
-    init(_ constructor: TaskFunction, repeatsCalls: Bool) throws {
+    init(_ constructor: TaskFunction, repeatsCalls: Bool, version: String? = nil) throws {
         guard constructor.kind == .swift || constructor.kind == .python else {
             throw IsthmusError.invalidFunction(
                 "\(constructor) cannot be an actor: give a Python class, or a registered Swift actor")
@@ -38,6 +41,8 @@ struct ActorAbout: Hashable, Sendable {
         ]
         usesHints = constructor.usesHints
         if usesHints { fields["hints"] = .bool(true) }
+        self.version = version
+        if let version { fields["version"] = .string(version) }
         let encoder = JSONEncoder()
         // Equal actors then have equal options, of which a client has a limited number.
         encoder.outputFormatting = .sortedKeys
@@ -48,6 +53,7 @@ struct ActorAbout: Hashable, Sendable {
         let fields = try JSONDecoder().decode(Fields.self, from: Data(text.utf8))
         (self.text, usesHints) = (text, fields.hints ?? false)
         (type, isSwift) = (fields.type, fields.language == "swift")
+        version = fields.version
         repeatsCalls = fields.repeatCalls ?? fields.repeatCallsOfPython ?? false
     }
 

@@ -30,6 +30,8 @@ public struct ActorOptions: Hashable, Sendable {
     public var grace: Duration?
     /// Whether a call whose arguments are unfinished tasks holds up the later calls of its client.
     public var keepsOrder = true
+    /// See `ActorAbout.version`.
+    var version: String?
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(

@@ -36,13 +36,16 @@ final class PoolMembership: Sendable {
         self.options = options
         plan = PoolPlan(version, size: size, options, serving)
         SessionValueAttempt.current?.add(plan)
-        label = PoolLabel(options.name ?? version.constructor.shortName, in: client.lease.session)
+        label = PoolLabel(
+            serving?.name ?? options.name ?? version.constructor.shortName, in: client.lease.session)
         dispatcher = PoolDispatcher(
             client.lease, options, serving: serving, name: label.text)
         let replicas = try await start(plan.size, of: plan.version, awaitsThem: false)
         dispatcher.state.withLock { _ in for replica in replicas { replica.role = .member } }
     }
 
+    /// Whether other programs may use its actors too.
+    var isShared: Bool { dispatcher.serving?.name != nil }
     var isClosing: Bool { stage.withLock { $0.isClosing } }
 
     func refusal(_ detail: String) -> IsthmusError {
@@ -67,10 +70,7 @@ final class PoolMembership: Sendable {
             var taken = Set(dispatcher.state.withLock { $0.queue.replicas.map(\.number) })
             for number in 0... where taken.insert(number).inserted {
                 if started.count == count { break }
-                var own = options
-                own.name = options.name.map { "\($0)-\(number)" }
-                let actor = try await client.createActor(
-                    version.constructor, version.call, own, code: version.code)
+                let actor = try await actor(number, of: version)
                 let replica = Replica(actor, number: number, version: version)
                 started.append(replica)
                 dispatcher.state.withLock { state in
@@ -84,9 +84,18 @@ final class PoolMembership: Sendable {
             return started
         } catch {
             // In a Swift task of its own, because this one may be cancelled.
-            await Task { [started] in await remove(started) }.value
+            if !isShared { await Task { [started] in await remove(started) }.value }
             throw error
         }
+    }
+
+    private func actor(_ number: Int, of version: PoolVersion) async throws -> RemoteActor {
+        if let name = dispatcher.serving?.name {
+            return try await version.sharedActor(named: "\(name)-\(number)", options, client)
+        }
+        var own = options
+        own.name = options.name.map { "\($0)-\(number)" }
+        return try await client.createActor(version.constructor, version.call, own, code: version.code)
     }
 
     func ready() async throws {
@@ -131,8 +140,16 @@ final class PoolMembership: Sendable {
 
     // MARK: Changing
 
+    private func checkIsOwn() throws(IsthmusError) {
+        guard isShared else { return }
+        throw .invalidOptions(
+            "a pool with a name keeps its version and size, because the other programs would not follow: make "
+                + "a pool with another name")
+    }
+
     func resize(to size: Int) async throws {
         try Self.check(size: size)
+        try checkIsOwn()
         try await turns.enter()
         defer { turns.leave() }
         let living = try await livingMembers()
@@ -153,6 +170,7 @@ final class PoolMembership: Sendable {
     }
 
     func replace(with constructor: TaskFunction, _ call: EncodedCall) async throws {
+        try checkIsOwn()
         try await turns.enter()
         defer { turns.leave() }
         let present = plan.version.constructor
@@ -241,7 +259,10 @@ final class PoolMembership: Sendable {
         defer { dispatcher.update { state, _, _ in state.isPaused = false } }
         for replica in replicas {
             _ = try await one(replica.actor)
-            dispatcher.state.withLock { _ in replica.health = .ended(Self.closed) }
+            dispatcher.state.withLock { _ in
+                replica.health = .ended(Self.closed)
+                if isShared { replica.refusal = Self.closed }
+            }
         }
     }
 
@@ -256,7 +277,7 @@ final class PoolMembership: Sendable {
         for replica in dispatcher.state.withLock({ $0.queue.replicas }) {
             try await replica.actor.awaitCalls()
         }
-        try await end { try await $0.end() }
+        try await end { if isShared { false } else { try await $0.end() } }
     }
 }
 

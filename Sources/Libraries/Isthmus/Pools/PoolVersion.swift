@@ -24,6 +24,38 @@ final class PoolVersion: Sendable {
             .withSortedKeys
     }
 
+    /// Finds the actor with this name, or makes one that outlives the client.
+    func sharedActor(named name: String, _ options: ActorOptions, _ client: Client) async throws
+        -> RemoteActor
+    {
+        var options = options
+        options.name = name
+        options.outlivesClient = true
+        var content =
+            Array("\(constructor) \(constructor.usesHints)".utf8) + ((try arguments?.encoded()) ?? [])
+        if case .source(let text, _) = constructor.form { content += text.utf8 }
+        for (path, file) in code.files.sorted(by: { $0.key < $1.key }) {
+            content += Array(path.utf8) + blake2b128(file.content)
+        }
+        options.version = blake2b128(content).map { String($0, radix: 16) }.joined(separator: ".")
+        var found = try await client.findActor(name)
+        if found == nil {
+            do {
+                return try await client.createActor(constructor, call, options, code: code)
+            } catch IsthmusError.refused(let failure) {
+                // Another program may have been faster.
+                found = try await client.findActor(name)
+                if found == nil { throw IsthmusError.refused(failure) }
+            }
+        }
+        guard let found, found.about.version == options.version else {
+            throw IsthmusError.invalidOptions(
+                "the actor \(name) has another class, other arguments or other code than this pool: put your "
+                    + "release into the pool's name, or kill the old actors first")
+        }
+        return found
+    }
+
     /// Returns the modules that an actor has in another form than the one before it.
     func noteModules(_ checksums: [NeutralPair]) -> [String] {
         modules.withLock { modules in

@@ -128,7 +128,7 @@ extension PoolMembership {
         // Whoever closes would wait for ever for the calls that need this actor.
         if isLast { dispatcher.fail(error) } else { lose(replica, error) }
         // This fails only if the session has ended, and the calls with it.
-        _ = try? await replica.actor.end()
+        if !isShared { _ = try? await replica.actor.end() }
     }
 }
 

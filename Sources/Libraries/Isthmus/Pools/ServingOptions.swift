@@ -23,6 +23,9 @@ public struct ServingOptions: Hashable, Sendable {
     public var splitsFailedBatches: Bool
     /// The `TaskOptions.timeout` of the calls and streams that set none.
     public var timeout: Duration?
+    /// Programs that make a pool with the same name share its actors, `name-0`, `name-1` and so on. These live
+    /// until `kill`: `close` only ends this program's use of them. It cannot be resized or replaced.
+    public var name: String?
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(
@@ -44,6 +47,17 @@ public struct ServingOptions: Hashable, Sendable {
             batching: batching, maximumWaiting: maximumWaiting, batchWait: batchWait,
             splitsFailedBatches: splitsFailedBatches)
         self.timeout = timeout
+    }
+
+    /// Makes options for a pool that programs share.
+    public init(
+        batching: [String: Int] = [:], maximumWaiting: Int? = nil, batchWait: Duration = .zero,
+        splitsFailedBatches: Bool = true, timeout: Duration? = nil, name: String
+    ) {
+        self.init(
+            batching: batching, maximumWaiting: maximumWaiting, batchWait: batchWait,
+            splitsFailedBatches: splitsFailedBatches, timeout: timeout)
+        self.name = name
     }
 
     /// Why these options are invalid; nil if they are valid.

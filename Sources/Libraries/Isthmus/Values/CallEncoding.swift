@@ -61,10 +61,13 @@ struct CallEncoder {
         try PoolArguments(positional, try named(keywords), dependencies, for: kind, areLists: areLists)
     }
 
-    /// How many of the arguments are lists.
+    /// How many of the arguments are lists or arrays.
     func listCount(_ keywords: [String: any Encodable & Sendable]) throws(IsthmusError) -> Int {
-        (positional + (try named(keywords)).map(\.value)).count {
-            if case .array = $0 { true } else { false }
+        (positional + (try named(keywords)).map(\.value)).count { value in
+            switch value {
+            case .array, .ndArray: true
+            default: false
+            }
         }
     }
 

@@ -34,7 +34,8 @@ extension WorkerLoop {
             definitions.row(of: assignment.function, in: attempt.task.session) { core.addFunction() }
         }
         guard var assigned else { return }
-        if assignment.mode == .actorHost, let actor = nextActor.take(), actor.id == attempt.task {
+        if assignment.mode == .actorHost, let actor = environments.nextActor.take(), actor.id == attempt.task
+        {
             assigned.code = actor.code
             // A process that has run tasks may have imported earlier code, or have cached other weights.
             assigned.order.owner = .task(actor.id)

@@ -99,7 +99,7 @@ extension WorkerLoop {
             let words = String(decoding: message.bytes, as: UTF8.self).split(separator: " ")
             let actor = words.first.flatMap { TaskID(String($0)) }
             if let actor, words.count == 2 {
-                nextActor = UInt64(words[1]).map { (actor, $0) }
+                environments.nextActor = UInt64(words[1]).map { (actor, $0) }
                 return
             }
             let attempt = core.heldAttempts().last { $0.id.task == actor }?.id

@@ -177,6 +177,26 @@ import Testing
         for error in errors { #expect(error?.description.contains("OSError: no weights") == true) }
     }
 
+    @Test func `Programs share the actors of a pool with a name`() async throws {
+        let serving = ServingOptions(batching: ["double": 4], name: UUID().uuidString)
+        let client = try await SharedCluster.client
+        let other = try await Client(connecting: client.address)
+        async let making = model.pool(serving: serving, client: other)
+        let pool = try await model.pool(serving: serving)
+        let first = try await making
+        #expect(first.actors == pool.actors && model.numbers("starts").count == 2)
+        await #expect(throws: IsthmusError.self) {
+            try await client.actorPool(PoolModel.constructor, model.folder, "v2", size: 2, serving: serving)
+        }
+        await #expect(throws: IsthmusError.self) { try await pool.resize(to: 1) }
+        try await first.close()
+        await #expect(throws: IsthmusError.self) { try await first.call("pid", as: Int.self).value }
+        await other.close()
+        #expect(try await pool.call("double", 4).value == 8)
+        try await pool.kill()
+        #expect(try await pool.actors[0].status() == nil)
+    }
+
     @Test func `Two pools of one class have separate metrics`() async throws {
         let registry = MetricsRegistry()
         let pools = try await withMetricsFactory(registry) {

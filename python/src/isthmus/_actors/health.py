@@ -11,7 +11,7 @@ import threading
 import weakref
 from collections.abc import Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from .._protocol.service_records import call_body
 from .._services.call import Call
@@ -22,12 +22,29 @@ from .queueing.core import ENDED, READY, UNKNOWN
 from .service import SERVICE
 
 if TYPE_CHECKING:
+    from .._session.ledger import Ledger
     from .._session.threads.engine import Engine
-    from .changes import Membership
-    from .queueing.front import Front
     from .queueing.members import Replica
 
 _log: Final = logging.getLogger("isthmus")
+
+
+class Membership(Protocol):
+    """What a watch needs of `changes.Membership`."""
+
+    client: Any
+    is_closed: bool
+    is_shared: bool
+
+
+class Front(Protocol):
+    """What it needs of `queueing.front.Front`."""
+
+    lock: Any
+    ledger: Ledger
+
+    def step(self) -> None:
+        """Send what can be sent."""
 
 
 class Watch:

@@ -61,3 +61,5 @@ POOL_HELD_UP_SECONDS: Final = 1.0
 POOL_FAILED_STARTS_MAX: Final = 3
 #: Only so many waiting calls keep their arguments in shared memory, because each needs a descriptor for that.
 POOL_SEGMENTS_MAX: Final = 16
+#: How deep the arguments of a pool with a name are compared. Objects may refer to each other without end.
+POOL_COMPARED_DEPTH_MAX: Final = 12

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import enum
 import hashlib
 import inspect
 import os
@@ -10,6 +11,7 @@ import pickle
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
+from types import FunctionType, ModuleType
 from typing import Any
 
 from isthmus_bridge.pickles.later import Later
@@ -18,6 +20,7 @@ from isthmus_bridge.tasks import actors
 from .._tasks.owner import engine_of
 from .._tasks.shipping.shipment import Code, of_engine
 from .._values.pickling.packing import pack
+from . import limits
 from .creation import Recipe
 from .serving import Serving
 from .target import Target
@@ -99,19 +102,22 @@ def _frozen(client: Any, value: Any) -> Any:
     return _Frozen(partial(pickle.loads, buffers=list(map(pickle.PickleBuffer, packed.buffers))), packed.data)
 
 
-def _text(value: object) -> str:
+def _text(value: object, depth: int = limits.POOL_COMPARED_DEPTH_MAX) -> str:
     """An argument by its content. Pickles differ between processes, as the order of a set does."""
-    if value is None or isinstance(value, (str, bytes, int, float, os.PathLike)):
+    if value is None or isinstance(value, (str, bytes, int, float, os.PathLike, enum.Enum)):
         return repr(value)
+    if not depth or isinstance(value, (type, ModuleType, FunctionType)):
+        return getattr(value, "__name__", type(value).__name__)
+    text = partial(_text, depth=depth - 1)
     if isinstance(value, (list, tuple)):
-        return f"[{','.join(map(_text, value))}]"
+        return f"[{','.join(map(text, value))}]"
     if isinstance(value, (set, frozenset, dict)):
-        return f"{{{','.join(sorted(map(_text, value.items() if isinstance(value, dict) else value)))}}}"
+        return f"{{{','.join(sorted(map(text, value.items() if isinstance(value, dict) else value)))}}}"
     if hasattr(value, "tobytes"):
         return hashlib.blake2b(value.tobytes()).hexdigest()
-    # Records such as dataclasses and the models of pydantic.
-    names: Any = getattr(type(value), "__dataclass_fields__", None) or getattr(type(value), "model_fields", ())
-    return type(value).__name__ + _text([getattr(value, name) for name in names])
+    # Private attributes are often caches or handles, which differ between processes.
+    names = [*getattr(value, "__dict__", ()), *getattr(value, "__slots__", ())]
+    return type(value).__name__ + text({one: getattr(value, one, None) for one in names if one[0] != "_"})
 
 
 def present_code(client: Any) -> Code:
