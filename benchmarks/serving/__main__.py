@@ -29,6 +29,7 @@ MEASUREMENTS: dict[str, tuple[Callable[[type[Model], Settings], Iterator[Row]], 
     "http-minilm": (services.measure_callers, MiniLM),
     "overload-minilm": (services.measure_overload, MiniLM),
     "rules": (rules.measure, Layers),
+    "rules-empty": (rules.measure, Empty),
     "rules-minilm": (rules.measure, MiniLM),
 }
 SIDES = ["swift", "python", "peer"]

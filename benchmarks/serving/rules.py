@@ -42,6 +42,7 @@ CASES: dict[type[models.Model], list[tuple[str, int | None]]] = {
         ("the last actor first", 1),
         ("sending ahead", None),
     ],
+    models.Empty: [("sending ahead", None)],
     models.MiniLM: [("expected calls", 32), ("spreading evenly", 32), ("the last actor first", 1)],
 }
 
@@ -103,7 +104,7 @@ def by_map(model: type[models.Model], stack: contextlib.ExitStack) -> Callable[[
 
 def measure(model: type[models.Model], settings: Settings) -> Iterator[Row]:
     with contextlib.ExitStack() as stack:
-        served = over_http(model, stack)
+        served = over_http(model, stack) if any(callers for _, callers in CASES[model]) else None
         for rule, callers in CASES[model]:
             turn: Any = served if callers else by_map(model, stack)
             turns = [

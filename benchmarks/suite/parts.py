@@ -160,8 +160,8 @@ PARTS = [
     Part(
         "pool_rules",
         "The rules of a pool's queue",
-        180,
-        ["benchmarks.serving rules rules-minilm --turns 15"],
+        210,
+        ["benchmarks.serving rules rules-empty rules-minilm --turns 15"],
         is_usual=False,
     ),
 ]

@@ -1,4 +1,4 @@
-// Forms batches. Four rules tune them; docs/performance/serving.md has what each gains.
+// Forms batches. Four rules tune them; benchmarks/reports/serving.md has what each gains.
 
 import TaskModel
 

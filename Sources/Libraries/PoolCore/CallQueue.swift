@@ -130,7 +130,7 @@ package struct CallQueue: Sendable {
     var roundTrip: Interval { min(shortestDelay ?? .zero, Limits.poolRoundTripMax) }
 
     /// The member for a call that cannot wait. One that has ended is chosen only if all have.
-    package var leastBusy: Int? {
+    private var leastBusy: Int? {
         func cost(_ member: Member) -> (Int, Int, Instant) {
             if member.state == .ended { return (2, 0, .origin) }
             return (member.state == .ready ? 0 : 1, member.flights.count, member.usedAt)

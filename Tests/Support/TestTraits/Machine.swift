@@ -12,6 +12,10 @@ package enum Machine {
             .first(where: FileManager.default.isExecutableFile)
     }()
 
+    /// PyTorch is beside the packages of that Python, so that only its own tests find it.
+    package static let torchFolder =
+        URL(filePath: python ?? "/").deletingLastPathComponent().path + "/../torch"
+
     /// The tests use commands that came with Redis 7.
     package static let redisServer: String? =
         ([repository + "/.venv/bin/redis-server"] + onPath("redis-server")).first {

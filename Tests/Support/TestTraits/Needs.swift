@@ -22,6 +22,10 @@ package struct Need: Sendable {
         name: "redis", remedy: "run `make setup-tests`, or put redis-server 7 or later on the PATH",
         isMet: { Machine.redisServer != nil })
 
+    package static let torch = Need(
+        name: "torch", remedy: "run `make setup-tests`",
+        isMet: { FileManager.default.fileExists(atPath: Machine.torchFolder + "/torch") })
+
     package static let timeZones = Need(
         name: "tzdata", remedy: "install it, for example with `apt-get install tzdata`",
         isMet: { FileManager.default.fileExists(atPath: "/usr/share/zoneinfo/Asia/Tokyo") })

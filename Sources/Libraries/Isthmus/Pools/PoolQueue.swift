@@ -12,11 +12,10 @@ struct PoolQueue {
     var core: CallQueue
     var replicas: [Replica] = [] {
         didSet {
-            for gone in oldValue where !replicas.contains(where: { $0 === gone }) {
-                core.removeMember(gone.id)
-            }
+            let (before, now) = (Set(oldValue.map(\.id)), Set(replicas.map(\.id)))
+            for id in before.subtracting(now) { core.removeMember(id) }
             // The processes of a server should not all begin with the same member.
-            for new in replicas where !oldValue.contains(where: { $0 === new }) {
+            for new in replicas where !before.contains(new.id) {
                 core.addMember(new.id, turn: .random(in: 0..<Limits.poolSizeMax))
             }
         }
@@ -28,6 +27,7 @@ struct PoolQueue {
     /// The latest ones, with the latest last. Without its group, a call only misses a batch.
     var groups: [(number: Int, kind: CallKind, shape: BatchRows)] = []
     private var indirectCalls = 0
+    private var turn = Int.random(in: 0..<Limits.poolSizeMax)
 
     init(_ settings: CallQueue.Settings) { core = CallQueue(settings) }
 
@@ -41,7 +41,7 @@ struct PoolQueue {
     var waiting: [PooledCall] { unsent.values.sorted { $0.id < $1.id } }
     var openCalls: [PooledCall] { waiting + tasks.values.flatMap(\.calls) }
 
-    func replica(_ id: Int?) -> Replica { replicas.first { $0.id == id } ?? replicas[0] }
+    func replica(_ id: Int) -> Replica { replicas.first { $0.id == id } ?? replicas[0] }
 
     /// The membership changes the roles and the health of actors, and the core learns of it here.
     mutating func noteMembers() {
@@ -53,9 +53,15 @@ struct PoolQueue {
         }
     }
 
+    /// For calls that pass the queue by: the member with the fewest tasks. One that is not ready comes after
+    /// its equals, and one that has ended comes last. Equal ones take turns.
     mutating func leastBusy() -> Replica {
-        noteMembers()
-        return replica(core.leastBusy)
+        func cost(_ replica: Replica) -> Int {
+            replica.end != nil ? .max : 2 * replica.load + (replica.isReady ? 0 : 1)
+        }
+        let all = members
+        turn = (turn + 1) % max(all.count, 1)
+        return (all[turn...] + all[..<turn]).min { cost($0) < cost($1) } ?? replicas[0]
     }
 
     mutating func ended(_ task: PoolTask, ran: Interval, isLocal: Bool, now: Instant) {

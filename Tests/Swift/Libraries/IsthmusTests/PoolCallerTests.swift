@@ -84,6 +84,24 @@ import Testing
         for pool in [first, second] { try await pool.close() }
     }
 
+    @Test(.needs(.torch))
+    func `Each caller gets its row of a tensor`() async throws {
+        let source = """
+            import sys
+            class Model:
+                def __init__(self, folder): sys.path.append(folder)
+                def rows(self, numbers):
+                    import torch
+                    return torch.tensor(numbers)[:, None] * torch.ones(2, requires_grad=True)
+            """
+        let pool = try await SharedCluster.client.actorPool(
+            .python(source: source, name: "Model"), Machine.torchFolder, size: 1,
+            serving: ServingOptions(batching: ["rows": 2], batchWait: .seconds(60)))
+        let calls: [RemoteTask<[Float]>] = [try await pool.call("rows", 1), try await pool.call("rows", 2)]
+        #expect(try await [calls[0].value, calls[1].value] == [[1, 1], [2, 2]])
+        try await pool.close()
+    }
+
     @Test(arguments: [nil, false] as [Bool?])
     func `A stream resumes if its actor repeats calls`(resumes: Bool?) async throws {
         let pool = try await model.pool(size: 1, ActorOptions(restarts: 1, repeatsCalls: true))

@@ -1,4 +1,4 @@
-"""What a pool learns from its batches. docs/performance/serving.md has what each rule gains."""
+"""What a pool learns from its batches. benchmarks/reports/serving.md has what each rule gains."""
 
 from __future__ import annotations
 
