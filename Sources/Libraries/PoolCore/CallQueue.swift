@@ -7,7 +7,7 @@
 package import TaskModel
 
 extension Limits {
-    /// From this many unfinished calls for each actor on, sending short ones ahead is faster than direct calls.
+    /// With so many unfinished calls for each actor, sending short ones ahead is faster than direct calls.
     package static let poolBacklogMin = 64
     /// The work that is then sent ahead. It hides the way there and back, and a slow actor holds back little.
     package static let poolAheadTime = Interval.milliseconds(5)

@@ -34,7 +34,7 @@ def threes(client):
 
 @pytest.fixture(scope="module")
 def source(client):
-    with client.actor_pool(Model, size=1, serving=Serving({"inverse": 4}, max_waiting=4)) as pool:
+    with client.actor_pool(Model, size=1, serving=Serving({"inverse": 4}, max_waiting=5)) as pool:
         pool.ready(WAIT)
         yield pool
 
@@ -59,6 +59,7 @@ def test_requests_pass_a_running_map_which_does_not_count_for_the_limit(source, 
             for value in (1, 2, 3):
                 source.submit("inverse", value)
             source.options(priority=1).submit("inverse", 4)
+            source.submit("about")
             with pytest.raises(isthmus.PoolFull):
                 source.submit("inverse", 5)
         finally:
@@ -82,13 +83,13 @@ def test_calls_with_deadlines_of_their_own_share_a_batch_and_a_late_one_leaves_a
 @pytest.mark.parametrize(("size", "restarts"), [(3, 0), (2, 1)])
 def test_an_input_that_ends_its_actor_for_good_fails_alone(client, size, restarts):
     serving = Serving({"each": 4}, batch_wait=WAIT)
-    with client.actor_pool(
-        Model, size=size, restarts=restarts, repeat_calls=True, serving=serving
-    ) as pool:
+    with client.actor_pool(Model, size=size, restarts=restarts, repeat_calls=True, serving=serving) as pool:
         pool.ready(WAIT)
         first, bad, *rest = (pool.submit("each", one) for one in (int, partial(os._exit, 1), str, list))
         assert client.gather([first, *rest], WAIT) == [0, "", []]
-        assert isinstance(bad.exception(WAIT), (isthmus.ExecutorCrashed, isthmus.ActorEnded))
+        with pytest.raises(isthmus.IsthmusError, match="exited with code 1") as caught:
+            bad.result(WAIT)
+        assert "was not run" not in str(caught.value)
         assert pool.submit("about").result(WAIT)[0] == 1
 
 
@@ -132,6 +133,21 @@ def test_a_call_of_one_pool_is_an_argument_of_another_without_blocking(source, t
     seen(threes)
     asyncio.run(asyncio.wait_for(main(), WAIT))
     assert list(map(sorted, seen(threes))) == [[0.25, 0.5, 1]] * 2
+
+
+def test_small_values_of_single_calls_join_a_batch_and_others_stay_in_the_cluster(source, threes, tmp_path):
+    seen(threes)
+    source.submit("hold", gate := tmp_path / "gate")
+    began(gate)
+    try:
+        small = [threes.submit("inverse", source.submit("run", abs, -value)) for value in (1, 2, 4)]
+        large = threes.submit("each", source.submit("run", partial, len, bytes(3 << 20)))
+        failed = threes.submit("inverse", source.submit("run", int, "no number"))
+    finally:
+        gate.touch()
+    assert [future.result(WAIT) for future in (*small, large)] == [1, 0.5, 0.25, 3 << 20]
+    assert isinstance(failed.exception(WAIT), ValueError)
+    assert seen(threes) == [[1, 2, 4], 1]
 
 
 def test_a_call_ends_with_the_cancelled_call_among_its_arguments(source, threes, tmp_path):

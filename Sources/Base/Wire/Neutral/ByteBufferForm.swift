@@ -1,5 +1,5 @@
-// SwiftNIO's `ByteBuffer` encodes itself as text in base64, but Python should get `bytes`. The client does not
-// depend on SwiftNIO, so it knows that type by its name, and converts the text.
+// SwiftNIO's `ByteBuffer` encodes itself as text in base64, but Python should get `bytes`. The client does
+// not depend on SwiftNIO, so it knows that type by its name, and converts the text.
 
 private let digits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
 private let digitValues = (0...255).map { UInt32(digits.firstIndex(of: UInt8($0)) ?? 0) }

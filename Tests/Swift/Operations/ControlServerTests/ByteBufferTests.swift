@@ -4,7 +4,7 @@ import Testing
 import Wire
 
 /// It is here because the tests of Wire do not build SwiftNIO.
-@Suite(.clockless) struct ByteBufferTests {
+@Suite(.exclusive) struct ByteBufferTests {
     @Test(arguments: [0, 1, 2, 3, 1_000]) func `A ByteBuffer crosses as its readable bytes`(count: Int) throws
     {
         let bytes = (0..<count).map { UInt8(truncatingIfNeeded: 255 - 7 * $0) }

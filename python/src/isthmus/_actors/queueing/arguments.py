@@ -16,10 +16,11 @@ from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.values import neutral
 
 from ..._base import limits
+from ..._session.task_table import is_unfetched
 from ..._session.threads.engine import Engine
 from ..._values.pickling.packing import PROTOCOL, Packed, neutral_arguments, pack, too_large
 from ...errors import LimitExceeded
-from .futures import BatchedFuture, Late, collecting
+from .futures import BatchedFuture, Late, QueuedFuture, collecting
 
 #: Values of these types never change, and contain nothing that `pack` has to look for.
 PLAIN: Final = frozenset({type(None), bool, int, float, complex, str})
@@ -32,12 +33,14 @@ Keep = Callable[[Any], Any]
 class Columns(NamedTuple):
     """One caller's part of a batch."""
 
-    #: For each parameter, its values: encoded for Swift, and plain or `Packed` for Python. A part of
-    #: another batch is its future, until `filled` replaces that.
+    #: For each parameter, its values: encoded for Swift, and plain or `Packed` for Python. A late
+    #: call stands for its own value until `filled` replaces that.
     values: list[list[Any]]
     #: The keywords of the last parameters.
     names: tuple[str, ...]
     size: int
+    #: The arguments of a task of its own, in case the value of a late call should stay in the cluster.
+    alone: Packed | None = None
 
 
 def whole(
@@ -71,7 +74,7 @@ def columns(
                 column.append(value)
                 size += len(value) if kind is str or kind is bytes else 0
                 continue
-            if isinstance(value, BatchedFuture) and collecting(late, value.sequence_in, engine) < 0:
+            if isinstance(value, QueuedFuture) and collecting(late, value.sequence_in, engine) < 0:
                 column.append(value)
                 continue
             if is_swift:
@@ -95,18 +98,26 @@ def filled(engine: Engine, given: Packed | Columns, late: Sequence[Any], is_swif
     for call in late:
         if isinstance(call, BatchedFuture) or call.cancelled():
             call.result()
+    if isinstance(given, Columns) and not all(map(_is_at_hand, late)):
+        assert given.alone is not None, "it is made for late calls that are not batched"
+        given = given.alone
     if isinstance(given, Packed):
         tasks = [late[-1 - one].sequence_in(engine) if one < 0 else one for one in given.dependencies]
         return given._replace(dependencies=tasks)
     size = given.size
     for column in given.values:
         for place, call in enumerate(column):
-            if isinstance(call, BatchedFuture):
+            if isinstance(call, QueuedFuture):
                 part = columns(engine, [(call.result(),)], (), is_swift, {})
                 assert part is not None, "no result contains a future"
                 column[place] = part.values[0][0]
                 size += part.size
     return given._replace(size=size)
+
+
+def _is_at_hand(call: QueuedFuture[Any]) -> bool:
+    """Whether this process has the value of a call that has ended, at little cost."""
+    return isinstance(call, BatchedFuture) or not (is_unfetched(call) or call.exception() is not None)
 
 
 def joined(method: str, parts: Sequence[Columns], is_swift: bool, keep: Keep) -> Packed:

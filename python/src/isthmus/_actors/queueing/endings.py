@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from ..._session.task_table import is_unfetched
-from ...errors import ResultNotLoadable
+from ...errors import ActorEnded, ResultNotLoadable
 from ..health import take_answer
 from .core import CRASHED, ENDED, LOST, PROBED, RAISED, UNKNOWN, UNSERVED, CallQueue, Flight
 from .futures import BatchedFuture
@@ -77,6 +77,11 @@ class Endings:
             flight.member.state = ENDED
         for call in calls:
             call.may_have_run |= flight.returned in (LOST, CRASHED)
+        if flight.returned == UNSERVED and flight.is_suspect and not self._queue.repeats(flight, UNSERVED):
+            for call in calls:
+                words = f"a call of {call.kind} was running when its actor crashed, and is not repeated"
+                self._sender.fail(call, ActorEnded(f"{words}: {call.last_words}"))
+            calls = []
         for alone in self._queue.again(flight, calls, flight.returned, now):
             self._sender.send(alone, None)
         self._queue.drop(flight, is_suspect=True)

@@ -117,10 +117,11 @@ class Front(Dispatcher):
         late: Late = {}
         try:
             part: Any = arguments.columns(self.engine, lists, names, is_swift, late)
-            if part is None:
+            if part is None or (late and not all(isinstance(one, BatchedFuture) for one in late)):
                 named = dict(zip(names, map(list, lists[count:]), strict=True))
                 args = (form.method, *map(list, lists[:count]))
-                part = collecting(late, arguments.whole, self.engine, args, named, is_swift, bytes)
+                alone = collecting(late, arguments.whole, self.engine, args, named, is_swift, bytes)
+                part = alone if part is None else part._replace(alone=alone)
         except LimitExceeded:
             raise
         except neutral.NeutralError as error:
@@ -154,6 +155,8 @@ class Front(Dispatcher):
             with self.lock:
                 self._end_unsent(call, error)
             return
+        if type(made) is not type(given):
+            call.group = object()
         call.arguments = made
         call.size = made.size
         call.late = ()

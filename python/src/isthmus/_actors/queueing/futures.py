@@ -126,6 +126,8 @@ class QueuedFuture(Future[T]):
     cell = -1
     #: Whether an earlier task may have run it.
     may_have_run = False
+    #: Why the actor has ended in which it was to be repeated.
+    last_words = ""
 
     def __init__(self, engine: Engine, pool: Pool | None, kind: Form, arguments: Any, now: float) -> None:
         # As in `Future`, whose constructor would cost another call.
@@ -248,7 +250,12 @@ class QueuedFuture(Future[T]):
         if self.is_fixed or flight is None or sequence in ledger.unanswered:
             return False
         setback, pool = self._setback(head), flight.calls[0].pool
-        if not setback or pool is None or not pool.queue.repeats(flight, setback):
+        if not setback or pool is None:
+            return False
+        if setback == UNSERVED and flight.is_suspect:
+            # The error of this task would say that the call was not run, so the pool has to word one.
+            flight.calls[0].last_words = head.detail.partition("was not run: ")[2]
+        elif not pool.queue.repeats(flight, setback):
             return False
         # No calls in these lines; see `interrupts`.
         flight.returned = setback
