@@ -7,6 +7,8 @@ import Wire
 extension Limits {
     /// After a probe that the scheduler has refused, or that was lost.
     fileprivate static let poolProbePause = Duration.milliseconds(100)
+    /// A failure that is reported so soon after a wait has begun may have a cause that was mended before.
+    fileprivate static let poolStaleFailureTime = Duration.seconds(1)
 }
 
 final class PoolMembership: Sendable {
@@ -123,9 +125,9 @@ final class PoolMembership: Sendable {
             // An actor that is ending makes room soon.
             let holders = ContinuousClock.now - began >= Limits.heldUpDelay ? others : []
             for (actor, report) in late {
-                let before = restartsAtFirst[actor.id] ?? report.restarts
+                let isEarly = ContinuousClock.now - began < Limits.poolStaleFailureTime
+                let before = (isEarly ? nil : restartsAtFirst[actor.id]) ?? report.restarts
                 restartsAtFirst[actor.id] = before
-                // The cause of earlier failures may be gone.
                 if report.keepsFailing, report.restarts > before { throw report.failure(of: actor) }
                 if let why = report.heldUp, holders.contains(where: { why.contains("\($0.actor.id) (") }) {
                     throw refusal(

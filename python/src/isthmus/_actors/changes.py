@@ -132,10 +132,9 @@ class Membership:
                 now, late = time.monotonic(), starting()
                 for member in late:
                     restarts = member.row.get("restarts", 0)
-                    # The cause of earlier failures may be gone.
-                    if restarts > restarts_at_first.setdefault(member, restarts) and health.keeps_failing(
-                        member
-                    ):
+                    if now - began < limits.POOL_STALE_FAILURE_SECONDS or member not in restarts_at_first:
+                        restarts_at_first[member] = restarts
+                    if restarts > restarts_at_first[member] and health.keeps_failing(member):
                         raise health.failure(member)
                 why = self._held_up(front, late) if late and now < end else ""
                 held_since = min(held_since, now) if why else math.inf

@@ -59,6 +59,8 @@ POOL_BATCH_WAIT_SECONDS_MAX: Final = 60.0
 POOL_HELD_UP_SECONDS: Final = 1.0
 #: An actor whose constructor has failed so often in a row cannot load.
 POOL_FAILED_STARTS_MAX: Final = 3
+#: A failure that is reported so soon after a wait has begun may have a cause that was mended before.
+POOL_STALE_FAILURE_SECONDS: Final = 1.0
 #: Only so many waiting calls keep their arguments in shared memory, because each needs a descriptor for that.
 POOL_SEGMENTS_MAX: Final = 16
 #: How deep the arguments of a pool with a name are compared. Objects may refer to each other without end.
