@@ -302,11 +302,12 @@ folder(
 folder(
     "Sources/Libraries",
     [
+        ours("PoolCore", ["TaskModel"]),
         ours(
             "Isthmus",
             [
                 "SessionTransport", "ExecutorRuntime", "Wire", "TaskModel", "ZeroMQ", "Posix", "CacheCore",
-                "CacheWire", "ChunkTransport", "MetricReports", coreMetrics, logging,
+                "CacheWire", "ChunkTransport", "MetricReports", "PoolCore", coreMetrics, logging,
             ]),
         ours("IsthmusRedis", ["Isthmus", "RedisStore", "TaskModel"]),
         ours("IsthmusTracing", ["Isthmus", tracing]),
@@ -496,7 +497,7 @@ folder(
             "ControlServerTests",
             [
                 "ControlServer", "ControlAPI", "SchedulerServer", "MetricStore", "TaskModel", logging,
-                coreMetrics, lifecycle, grpcCore, protobuf,
+                coreMetrics, lifecycle, grpcCore, protobuf, "Wire", nioCore,
             ],
             exclude: ["Certificates"]),
         tests("MonitorStateTests", ["MonitorState", "MetricStore", "SettingsFile", "TaskModel"]),
@@ -507,12 +508,13 @@ folder(
 folder(
     "Tests/Swift/Libraries",
     [
+        tests("PoolCoreTests", ["PoolCore", "TaskModel", "TestSupport"], exclude: ["Scenarios"]),
         tests(
             "IsthmusTests",
             [
                 "Isthmus", "IsthmusGraph", "TestFunctions", "TestSupport", "MetricStore", argumentParser,
                 "IsthmusLifecycle", logging, coreMetrics,
-            ], plugins: ["IsthmusBindings"])
+            ], plugins: ["IsthmusBindings"]),
     ])
 
 folder(
