@@ -24,7 +24,8 @@ WITHOUT_FORM = {
     "it waits for no answer": """
         command current get_client get_devices get_task swift task *.options Actor.method Client.cancel_all
         Client.counter Client.event Client.lock Client.semaphore Client.restart_executors Queue.consume
-        ActorPool.status ActorPool.check_health Client.job Client.as_dask_default Message.context NodeInfo.capacity
+        ActorPool.check_health
+        ActorPool.status Client.job Client.as_dask_default Message.context NodeInfo.capacity
         TaskFunction.captured TaskFunction.decorated TaskFunction.delayed TaskFunction.importable
         TaskFunction.merged_options TaskFunction.reduce_by_value Client.find_jobs Client.get_schedule""",
     "it only marks a method": "batched",
