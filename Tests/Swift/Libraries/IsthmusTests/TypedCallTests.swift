@@ -94,6 +94,10 @@ extension IsthmusService {
         let sum = try await python.submit(add(python.submit(answer()), 1))
         #expect(try await python.submit(Depot.invoice(order: sum)).value.order == 43)
         #expect(try await python.enqueue(add(2, 3)).result() == 5)
+        let latest = JobOptions(delay: .seconds(3_600), key: uniqueName(), replaces: true)
+        let replaced = try await python.enqueue(add(1, 1), job: latest)
+        #expect(try await python.enqueue(add(2, 2), job: latest).clusterJob.runNow())
+        #expect(try await replaced.result() == 4)
     }
 
     @Test func `One catch gives each failure its status`() async throws {
