@@ -36,7 +36,7 @@ extension FailoverAuditor {
         case .clientLeft: world.note("the store has that client \(client.session) has left")
         case .clientReturned: world.count(failover: .takenFromBatch)
         case .defined, .cancelled, .watermark, .restarted, .snapshot, .workerJoined, .workerLeft, .service,
-            .undispatched, .mayHaveRun, .suspended, .knowsAllWorkers:
+            .undispatched, .mayHaveRun, .suspended, .knowsAllWorkers, .droppedResults, .keyAdmitted:
             return
         }
     }
@@ -55,7 +55,7 @@ extension FailoverAuditor {
         case .restarted:
             storedEpoch = entry.content.number(at: 0)
             world.expect(storedEpoch == world.redis.epoch, "a leader records the wrong epoch")
-        case .workerJoined, .workerLeft, .knowsAllWorkers: return
+        case .workerJoined, .workerLeft, .knowsAllWorkers, .droppedResults, .keyAdmitted: return
         case _:
             world.expect(
                 world.workload(of: entry.session) != nil, "the store has an entry of an unknown session")

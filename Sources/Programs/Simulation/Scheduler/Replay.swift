@@ -69,7 +69,7 @@ extension StoredEntry {
             case .sessionOpened, .submittedAndEnded, .fetched: content.removeSubrange(8..<16)
             case .sessionClosed, .dispatched, .cancelled, .released, .clientLeft, .clientReturned, .restarted,
                 .workerJoined, .workerLeft, .service, .submittedByJob, .mayHaveRun, .suspended,
-                .knowsAllWorkers:
+                .knowsAllWorkers, .droppedResults, .keyAdmitted:
                 break
             }
             return StoredEntry(kind: entry.kind, session: entry.session, content: content)

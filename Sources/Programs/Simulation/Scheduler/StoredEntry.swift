@@ -11,6 +11,8 @@ struct StoredEntry: Hashable {
         case endedWithObject, service
         case submittedByJob = 128
         case undispatched, mayHaveRun, suspended, knowsAllWorkers
+        case droppedResults = 140
+        case keyAdmitted
     }
 
     let kind: Kind

@@ -65,7 +65,7 @@ struct StoredState {
         case .workerJoined: workers.insert(content.number(at: 0))
         case .workerLeft: workers.remove(content.number(at: 0))
         case .watermark, .fetched, .restarted, .snapshot, .service, .undispatched, .mayHaveRun,
-            .knowsAllWorkers:
+            .knowsAllWorkers, .droppedResults, .keyAdmitted:
             return
         }
     }
