@@ -211,8 +211,11 @@ class Ray(Engine):
 
 APP = """
 import os, time
-from celery import Celery
+from celery import Celery, current_app
 
+SITE = os.environ.setdefault("SITE", "live")
+assert SITE != "unknown", "no site is called so"
+current_app.main  # Some libraries ask for the app when they are imported.
 app = Celery("shop", broker="redis://127.0.0.1:{port}/0", backend="redis://127.0.0.1:{port}/1")
 
 @app.task(name="shop.total", bind=True)

@@ -115,6 +115,15 @@ extension Scheduler {
         return isClusterKnown && !isExpected(requirement)
     }
 
+    /// Whether this is a call of an actor on a worker that is started on demand. Such a worker meets only
+    /// the requirement of the actor, so the call's own says nothing about whether it can run.
+    @inline(never) func callsWorkerOnDemand(_ sharing: Sharing) -> Bool {
+        guard case .call(let actor) = sharing, let group = shared.numbers[.actor(actor)],
+            let host = shared.groups[group].hosts.first
+        else { return false }
+        return isOnDemand(tasks[host].requirement)
+    }
+
     /// Called when a task with this requirement becomes ready.
     mutating func noteIfUnserved(_ requirement: RequirementID) {
         if !placement.isServed(requirement) || backends.isInUse && !isServed(requirement) {

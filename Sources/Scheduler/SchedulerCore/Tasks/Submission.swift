@@ -18,7 +18,7 @@ extension Scheduler {
         options: TaskOptions, dependencies: [UInt64], now: Instant, into actions: inout [Action]
     ) -> Admission {
         if let repeated = useUp(session, sequence) { return repeated }
-        if let refusal = refusal(session.row, requirement, dependencies, now: now) {
+        if let refusal = refusal(session.row, requirement, options.sharing, dependencies, now: now) {
             counters.refused += 1
             sessions.markAccepted(session.row)
             return .refused(refusal)
@@ -128,12 +128,13 @@ extension Scheduler {
     }
 
     private func refusal(
-        _ session: SessionRow, _ requirement: RequirementID, _ dependencies: [UInt64], now: Instant
+        _ session: SessionRow, _ requirement: RequirementID, _ sharing: Sharing, _ dependencies: [UInt64],
+        now: Instant
     ) -> Admission.Refusal? {
         let tasksMax = sessions[session].tasksMax
         if sessions[session].unfinished >= tasksMax { return .sessionTasks(limit: tasksMax) }
         if tasks.known >= Limits.tasksMax { return .tasks }
-        if isRefusedAtOnce(requirement, now: now) { return .unservable }
+        if isRefusedAtOnce(requirement, now: now), !callsWorkerOnDemand(sharing) { return .unservable }
         if dependencies.isEmpty { return nil }
         if dependencies.count > Limits.dependenciesPerTaskMax { return .dependencies }
         for sequence in dependencies {

@@ -169,9 +169,16 @@ class Backend(abc.ABC):
         """The resources of each machine or worker of the engine, named as in `Options.resources`."""
         return ()
 
-    def driver_environment(self) -> dict[str, str]:
-        """The variables with which drivers reach the ready engine. Only Ray, Dask and Celery have drivers."""
+    def driver_environment(self) -> Mapping[str, str | None]:
+        """The variables with which drivers reach the engine; None for those that they must not inherit.
+
+        Only Ray, Dask and Celery have drivers.
+        """
         return {}
+
+    def awaits_workers(self) -> bool:
+        """Whether the engine answers, but cannot run calls. Drivers can use it, and may make it grow."""
+        return False
 
     @abc.abstractmethod
     def health(self) -> Health:

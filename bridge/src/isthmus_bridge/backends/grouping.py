@@ -254,6 +254,10 @@ class GroupingBackend(Backend):
         """See `Backend`."""
         return self._usable if self._health.is_ready else self._health
 
+    def awaits_workers(self) -> bool:
+        """See `Backend`."""
+        return self._health.is_ready and not (self._usable.is_ready and self.slots())
+
     def capacity(self) -> int:
         """See `Backend`."""
         if not self._health.is_ready or time.monotonic() < self._rests_until:

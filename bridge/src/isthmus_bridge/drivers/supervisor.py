@@ -43,7 +43,7 @@ class Supervisor:
         self._settings: object = None
         self._started_at = -math.inf
 
-    def keep_running(self, worker: Sequence[str], variables: Mapping[str, str]) -> None:
+    def keep_running(self, worker: Sequence[str], variables: Mapping[str, str | None]) -> None:
         """Start it, unless it runs with this command of `isthmus worker` and these variables."""
         process, settings = self._process, (list(worker), dict(variables))
         if process is not None and process.poll() is None and settings == self._settings:
@@ -54,12 +54,13 @@ class Supervisor:
             process.stdin.close()
         engine, slots = self._engine, os.environ.get(limits.SLOTS_VARIABLE, str(limits.SLOTS))
         options = ["--drives", engine, "--name", f"{engine}-drivers", "--slots", slots]
+        merged = {**os.environ, **variables, current.ENGINE: engine}
         self._process = subprocess.Popen(
             [
                 sys.executable, "-m", __name__, self._prefix, "own" if self._owns_engine else "shared",
                 *worker, *options, "--python", sys.executable, "--embedded",
             ],
-            env={**os.environ, **variables, current.ENGINE: engine},
+            env={name: value for name, value in merged.items() if value is not None},
             stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, start_new_session=True,
         )  # fmt: skip
         self._settings, self._started_at = settings, time.monotonic()

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import os
 import pickle
 import threading
 import time
@@ -34,7 +35,7 @@ from isthmus_bridge.engines.celery.task import ATTENDED, KEPT_SECONDS
 from isthmus_bridge.engines.celery.watch import Watch
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
 
     from isthmus_bridge.backends.loading import Address
 
@@ -59,14 +60,13 @@ class CeleryBackend(GroupingBackend):
 
     stops_running = True
     option_names = ("queue",)
-    place = ""
-    """The `module:app` by which the app was imported."""
 
     def __init__(self, app: Any, queue: str | None = None) -> None:
         super().__init__(f"Celery app {app.main}")
         if problem := settings.problem(app):
             raise BackendError(f"{self._title}: {problem}")
         self.app = app
+        self.for_drivers: Callable[[], Mapping[str, str | None]] = dict
         self._prefix += ATTENDED
         self._presence: Any = None
         """The subscription by which workers know that this backend is alive."""
@@ -74,6 +74,8 @@ class CeleryBackend(GroupingBackend):
         self._needs_queue = bool(queue)
         self._looked = 0.0
         self._was_admitted = False
+        self._has_broker = False
+        """Whether Redis and the broker have answered the last try to connect."""
         self._was_tried = threading.Event()
         self._refusal = ""
         """Why Redis or the broker has refused the settings."""
@@ -102,9 +104,13 @@ class CeleryBackend(GroupingBackend):
         # The broker may have restarted without its messages.
         self.workers.note_loss()
 
-    def driver_environment(self) -> dict[str, str]:
+    def driver_environment(self) -> Mapping[str, str | None]:
         """See `Backend`."""
-        return adapter.environment(self.place)
+        return self.for_drivers()
+
+    def awaits_workers(self) -> bool:
+        """See `Backend`."""
+        return super().awaits_workers() if self.is_connected else self._has_broker
 
     def _log_in(self) -> None:
         """Reach Redis and the broker. Until both have accepted the settings once, a refusal is final."""
@@ -114,8 +120,9 @@ class CeleryBackend(GroupingBackend):
             setting = "broker_url"
             with self.app.connection_for_write() as connection:
                 connection.ensure_connection(max_retries=0, timeout=3)
-            self._was_admitted = True
+            self._was_admitted = self._has_broker = True
         except Exception as error:
+            self._has_broker = False
             if not self._was_admitted and (words := settings.refusal(error, setting)):
                 self._refusal = words
                 raise BackendError(words) from error
@@ -371,7 +378,8 @@ class CeleryBackend(GroupingBackend):
 def make(address: Address) -> CeleryBackend:
     """Create a backend for `celery://module:app` or `celery://module:app?queue=name`."""
     address.check("queue")
+    before = dict(os.environ)
     backend = CeleryBackend(settings.app_at(address), address.options.get("queue"))
-    backend.place = address.place
+    backend.for_drivers = functools.cache(functools.partial(adapter.environment, address.place, before))
     backend.check_settings()
     return backend

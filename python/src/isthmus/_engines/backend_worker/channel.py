@@ -94,6 +94,8 @@ class SchedulerChannel:
         is_wanted = self._health.is_ready and self._sessions and self._sessions[-1].wants_drivers
         if drivers and is_wanted and not is_leaving:
             drivers.keep_running(self._sessions[-1].link.channel.address)
+        elif drivers and not is_leaving:
+            drivers.keep_running_unasked()
         work = self._work.copy()
         self._work.clear()
         for session in self._sessions:

@@ -1,14 +1,17 @@
-"""Keeps the driver worker of a backend running, once the scheduler has asked for it."""
+"""Keeps the driver worker of a backend running, once it may be needed."""
 
 from __future__ import annotations
 
 import argparse
 import logging
+import math
 import os
 import sys
+import time
 from typing import Final
 
 from isthmus_bridge.backends.base import Backend
+from isthmus_bridge.drivers.limits import SLOTS_VARIABLE
 from isthmus_bridge.drivers.supervisor import Supervisor
 
 from . import limits
@@ -23,6 +26,7 @@ class DriverWorker:
         engine, _, place = asked.address.partition("?")[0].partition(":")
         self._supervisor = Supervisor(engine, owns_engine=not place)
         self._backend, self._schedulers, self._problem = backend, asked.scheduler, ""
+        self._start_at = math.inf
         given = os.environ.get("ISTHMUS_WORKER_COMMAND", "").splitlines() if asked.embedded else []
         self._command = given or [sys.executable, "-m", "isthmus", "worker"]
         self._command += ["--keys", asked.keys] if asked.keys else []
@@ -52,3 +56,16 @@ class DriverWorker:
             if repr(error) != self._problem:
                 self._problem = repr(error)
                 _logger.warning("the driver worker cannot be started yet: %s", self._problem)
+
+    def keep_running_unasked(self) -> None:
+        """Call it often otherwise. Without slots, the backend has no session in which it could be asked.
+
+        An engine whose workers start on demand gets them only once a driver has sent it work.
+        """
+        if not self._backend.awaits_workers() or os.environ.get(SLOTS_VARIABLE) == "0":
+            self._start_at = math.inf
+            return
+        now = time.monotonic()
+        self._start_at = min(self._start_at, now + limits.ENGINE_EMPTY_SECONDS)
+        if now >= self._start_at:
+            self.keep_running(self._schedulers)

@@ -29,3 +29,6 @@ ENGINE_FAREWELL_SECONDS: Final = 2.0
 REJOIN_SECONDS: Final = 1.0
 #: How long running calls may continue when the worker drains, as for other workers.
 DRAIN_SECONDS: Final = 30.0
+#: How long an engine that answers is without workers before the driver worker is started unasked. Workers
+#: that start together with their engine mostly join within this time, which saves that process.
+ENGINE_EMPTY_SECONDS: Final = 10.0
