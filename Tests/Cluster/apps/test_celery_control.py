@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from kit.cluster import DEADLINE_SECONDS
+
+from isthmus.celery import NotSupported, _marks
+from isthmus.celery._worker import Worker
 
 SUPPORT = Path(__file__).parents[1] / "support"
 
@@ -39,3 +44,20 @@ def test_commands_and_events(cluster, redis):
     cluster.scheduler()
     cluster.worker()
     assert operate(os.environ | cluster.environment) == expected
+
+
+def test_a_signal_has_the_number_of_the_workers(monkeypatch):
+    linux = {name: int(number) for name, number in signal.Signals.__members__.items()}
+    # As on a Mac.
+    monkeypatch.setattr(signal, "SIGUSR1", 30)
+    assert {name: _marks.signal_number(name) for name in linux} == linux
+    assert [_marks.signal_number(one) for one in ("USR1", 10, signal.SIGKILL)] == [10, 10, 9]
+    with pytest.raises(ValueError, match="there is no signal 'SIGINFO'"):
+        _marks.signal_number("SIGINFO")
+
+
+def test_a_missing_part_of_the_consumer_is_named():
+    consumer = object.__new__(Worker).consumer
+    assert not hasattr(consumer, "qos")
+    with pytest.raises(NotSupported, match="only app and hostname on Isthmus, and no 'pool'"):
+        _ = consumer.pool

@@ -41,8 +41,8 @@ def fragile():
 
 
 @inspect_command(args=[("number", int)])
-def double(_state, number):
-    return {"double": 2 * number}
+def double(state, number):
+    return {"double": 2 * number, "app": state.consumer.app.main}
 
 
 def until(condition):

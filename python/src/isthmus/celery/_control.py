@@ -6,10 +6,9 @@ import time
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
-from signal import Signals
 from typing import Any, Final
 
-from celery import platforms, states
+from celery import states
 from celery.app import control
 from celery.backends.base import DisabledBackend
 from celery.utils.functional import maybe_list
@@ -158,11 +157,7 @@ def _mark_revoked(order: _Order, marks: list[str]) -> None:
     """If a reply is to name the terminated tasks, this first notes in the machines what they run."""
     signal = 0
     if order.arguments.get("terminate"):
-        name = order.arguments.get("signal") or "TERM"
-        try:
-            signal = int(Signals(platforms.signals.signum(name)))
-        except AttributeError:
-            raise ValueError(f"there is no signal {name!r}") from None
+        signal = _marks.signal_number(order.arguments.get("signal") or "TERM")
         if order.has_reply:
             _inspection.ask_guards(order.link, order.client, order.machines, "active", order.timeout)
     _marks.revoke(order.client, marks, signal)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from hashlib import blake2b
+from signal import Signals
 from typing import Any, Final
 
 from .. import Client
@@ -15,6 +16,20 @@ from . import _limits as limits
 _UNTIL: Final = "celery/revoked"
 #: The value of a revocation is its end times this, plus the signal that terminates the task.
 _SIGNALS: Final = 128
+#: Workers run on Linux, and the numbers of other systems differ. The first of these has the number 1.
+_LINUX_SIGNALS: Final = (
+    "HUP", "INT", "QUIT", "ILL", "TRAP", "ABRT", "BUS", "FPE", "KILL", "USR1", "SEGV", "USR2", "PIPE", "ALRM",
+    "TERM", "STKFLT", "CHLD", "CONT", "STOP", "TSTP", "TTIN", "TTOU", "URG", "XCPU", "XFSZ", "VTALRM", "PROF",
+    "WINCH", "IO", "PWR", "SYS",
+)  # fmt: skip
+_SIGNAL_NUMBERS: Final = {
+    **{name: number for number, name in enumerate(_LINUX_SIGNALS, 1)},
+    "IOT": 6,
+    "CLD": 17,
+    "POLL": 29,
+    "RTMIN": 34,
+    "RTMAX": 64,
+}
 #: Begins the names from which `inspect revoked` reads the ids.
 LISTED: Final = "celery/id/"
 
@@ -56,6 +71,15 @@ def of_events(app: str) -> str:
 def of_change(app: str, *subject: str) -> str:
     """The mark of something that remote control has changed; see `_changes`."""
     return _name("changed", app, *subject)
+
+
+def signal_number(signal: str | int) -> int:
+    """The number that a signal has on the workers. As in Celery, a plain number is meant for them already."""
+    name = signal.name if isinstance(signal, Signals) else signal
+    number = _SIGNAL_NUMBERS.get(name.removeprefix("SIG")) if isinstance(name, str) else name
+    if number is None or number not in _SIGNAL_NUMBERS.values():
+        raise ValueError(f"there is no signal {signal!r}")
+    return number
 
 
 def revoke(client: Client, marks: list[str], signal: int) -> None:

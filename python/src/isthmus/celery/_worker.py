@@ -45,8 +45,12 @@ _log: Final = logging.getLogger("celery.worker.strategy")
 _class_named: Final = cache(symbol_by_name)
 
 
+class _MissingPart(NotSupported, AttributeError):
+    """`hasattr` still works."""
+
+
 class Worker:
-    """Stands for Celery's worker and for its pool, also as the sender of signals."""
+    """Stands for Celery's worker, its consumer and its pool, also as the sender of signals."""
 
     #: Django's fix-up reads this. Nothing is forked here.
     pool_cls = "solo"
@@ -78,6 +82,17 @@ class Worker:
         self._marks: list[str] = []
         #: Set while a task runs.
         self._on_soft_limit: Callable[[], None] | None = None
+
+    @property
+    def consumer(self) -> Worker:
+        """Inspect commands reach `app` and `hostname` through it too."""
+        return self
+
+    def __getattr__(self, name: str) -> Any:
+        raise _MissingPart(
+            f"the worker and its consumer have only app and hostname on Isthmus, and no {name!r}: ask "
+            "inspect().stats(), active() or active_queues(), or run this on Celery's own workers"
+        )
 
     def _start(self, settings: Settings) -> None:
         """The steps of `celery worker` and of a child of its pool, in their order."""
