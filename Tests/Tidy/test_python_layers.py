@@ -57,6 +57,7 @@ ENGINE_PLUG_INS = {
     ("isthmus._tasks.ties.values", "isthmus._engines.ray.handles"),
     ("isthmus._values.pickling.handles", "isthmus._engines.dask.handles"),
     ("isthmus._values.pickling.handles", "isthmus._engines.ray.handles"),
+    ("isthmus_bridge.backends.own_processes", "isthmus_bridge.engines.celery.own_process"),
     ("isthmus_bridge.backends.remote", "isthmus_bridge.engines.ray.references"),
     ("isthmus_bridge.tasks.graphs", "isthmus_bridge.engines.dask.settings"),
     ("isthmus_bridge.tasks.references", "isthmus_bridge.engines.ray.references"),

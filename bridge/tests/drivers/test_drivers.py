@@ -97,6 +97,24 @@ def test_a_command_has_the_code_of_its_client_and_its_output_arrives_once_while_
     eventually(lambda: has_shown("shipped eu True\ndone\n"), "the last line")
 
 
+@pytest.mark.engines("celery", "dask", "ray")
+def test_nothing_is_imported_before_the_program(driving, engine):
+    script = "import sys; print(*(one for one in sys.modules if one.startswith(('shop', *sys.argv[1:]))))"
+    command = isthmus.command("python", "-c", script, engine.name, "distributed", text=True)
+    assert driving.submit(command).result(SECONDS).stdout == "\n"
+
+
+@celery_only
+def test_a_program_chooses_its_settings_before_the_app_is_loaded(driving, engine):
+    script = (
+        "import celery, os, sys\n"
+        "celery.Celery; os.environ.setdefault('SITE', 'staging')\n"
+        "print(__import__(sys.argv[1]).SITE, celery.current_app.tasks['shop.add'].delay(1, 2).get())"
+    )
+    done = driving.submit(isthmus.command("python", "-c", script, engine.module, text=True))
+    assert done.result(SECONDS).stdout == "staging 3\n"
+
+
 @celery_only
 def test_a_command_finds_installed_packages_before_appended_folders(driving, tmp_path):
     (tmp_path / "cloudpickle.py").write_text("raise ImportError")
@@ -195,6 +213,23 @@ def test_a_script_of_ray_runs_unchanged(driving):
     done = driving.submit(isthmus.command("python", "bank/accounts.py", text=True)).result(SECONDS)
     assert "balances: [103.0, 206.0] in eu, shipped\n" in done.stdout
     assert "ray.init ignores num_cpus" in done.stderr
+
+
+@ray_only
+def test_a_job_with_an_image_has_no_files(driving):
+    def drive():
+        import warnings
+
+        import ray
+
+        with warnings.catch_warnings(record=True) as told:
+            ray.init(runtime_env={"image_uri": "localhost/none"})
+        return dict(ray.get_runtime_context().runtime_env), [str(one.message) for one in told]
+
+    environment, told = driving.submit(drive).result(SECONDS)
+    assert environment["image_uri"] == "localhost/none"
+    assert environment["env_vars"]["REGION"] == "eu"
+    assert any("no files beside an image" in one for one in told)
 
 
 @ray_only

@@ -22,10 +22,13 @@ _SENT = {
     "pickles": "*",
     "values": "*",
     "tasks": "*",
-    "backends": "base capture hosting kept process_settings remote sessions shared_imports",
+    "backends": (
+        "base boot capture child hosting kept own_processes process_settings remote sessions variables"
+    ),
     "engines": "",
-    "engines/celery": "calls",
-    "engines/dask": "p2p private_names settings shuffle whole_graphs writes",
+    "engines/celery": "calls own_process",
+    "engines/dask": "own_process p2p private_names settings shuffle whole_graphs writes",
+    "engines/dask/driver": "targets",
     "engines/ray": "calls private_names references",
 }
 """The modules that calls need, by their folders. A star does not include the folders inside."""

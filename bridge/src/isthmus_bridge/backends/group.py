@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
+from isthmus_bridge.backends import variables
 from isthmus_bridge.tasks import references
 
 if TYPE_CHECKING:
@@ -59,6 +60,11 @@ class Group:
     def begun_seconds(self) -> float:
         """After this time, the backend has to know whether the group has started."""
         return BEGUN_SECONDS if len(self.calls) == 1 else SHORT_CALLS_BEGUN_SECONDS
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """See `variables.of_session`."""
+        return variables.of_session(self.calls[0].setups)
 
     def to_stop(self) -> tuple[list[int], list[int]]:
         """The indexes of the calls that must not start, and of those that must stop even if they run."""

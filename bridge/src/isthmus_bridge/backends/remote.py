@@ -18,7 +18,7 @@ import time
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from isthmus_bridge.backends import base, capture, hosting, kept
+from isthmus_bridge.backends import base, capture, hosting, kept, own_processes, variables
 from isthmus_bridge.backends.process_settings import keeper
 from isthmus_bridge.backends.sessions import sessions
 from isthmus_bridge.base.limits import INLINE_BYTES_MAX
@@ -49,6 +49,8 @@ class Head(NamedTuple):
     timeout: float | None
     grace: float
     setups: tuple[tuple[Function | None, calls.Payload], ...]
+    variables: dict[str, str]
+    """See `variables.of_session`."""
 
 
 class Work(NamedTuple):
@@ -99,7 +101,8 @@ def task(group: Sequence[Call]) -> Packed:
         how = (call.result_codec, call.id[:], call.can_move, call.is_idempotent)
         work.append(Work(number, _shared_payload(call.arguments), values, *how))
     setups = tuple((setup.function, setup.arguments) for setup in first.setups)
-    head = Head(first.id.session, first.options.timeout, first.options.grace, setups)
+    options = first.options
+    head = Head(first.id.session, options.timeout, options.grace, setups, variables.of_session(first.setups))
     return _pack((head, tuple(functions.values()), work))
 
 
@@ -112,6 +115,11 @@ def _pack(value: Any) -> Packed:
 def unpack(packed: Packed) -> Any:
     """Unpack the result of `task` or `run`."""
     return pickle.loads(packed[0], buffers=packed[1])
+
+
+def _sendable(packed: Packed) -> Packed:
+    """Engines deliver buffers as views, which cannot be pickled."""
+    return packed[0], list(map(pickle.PickleBuffer, packed[1]))
 
 
 def _shared(data: Any) -> Any:
@@ -151,15 +159,18 @@ def run(
     is_alone: bool = False,
     given: dict[str, Any] | None = None,
     replies: Sequence[Packed] = (),
+    process: Callable[[dict[str, str]], own_processes.Process] = own_processes.Child,
 ) -> Packed:
     """Run the calls of a `task`. Returns a `Result` for each, or None for one that was not started.
 
     `signals` are those that can stop a call here; `ask` then returns which calls have to stop. `is_alone`
     says that this process runs one call at a time, which is always true on the main thread. `given` contains
     the values of `references`. `replies` are earlier ones that contain values for these calls; see `kept`.
+    `process` makes a process for the calls of a client with an `env`.
     """
     head, functions, work = unpack(packed)
-    if replies:
+    is_here = variables.are_here(head.variables)
+    if replies and is_here:
         found = [unpack(reply) for reply in replies]
         work = [one._replace(values=tuple(kept.find(value, found) for value in one.values)) for one in work]
     here = _Run(head, functions, work, given)
@@ -169,6 +180,9 @@ def run(
     elif name in _orders:
         here.order = _orders.pop(name)
     try:
+        if not is_here:
+            how = {"is_alone": is_alone, "given": given, "replies": list(map(_sendable, replies))}
+            return here.run_apart(process, (name, _sendable(packed), how), signals, ask)
         with hosting.children, keeper:
             if threading.current_thread() is threading.main_thread():
                 with here.shutdown:
@@ -232,6 +246,32 @@ class _Run:
         self.is_done = False
         self.wake = threading.Event()
         self.shutdown = hosting.Shutdown()
+
+    def run_apart(
+        self,
+        make: Callable[[dict[str, str]], own_processes.Process],
+        request: own_processes.Request,
+        signals: Sequence[int],
+        ask: Callable[[str], Order] | None,
+    ) -> Packed:
+        """Let a process with the client's variables run all calls, and pass the orders on to it."""
+
+        def on_stop(_signal: int, _frame: Any) -> None:
+            self.order = ask(request[0]) if ask else Order(running=frozenset(range(len(self.work))))
+
+        is_main = threading.current_thread() is threading.main_thread()
+        before = {number: signal.signal(number, on_stop) for number in signals if is_main}
+        try:
+            reply: Packed = own_processes.run(self.head.variables, make, request, lambda: self.order)
+        except ConnectionError as error:
+            words = f"the process for the env of its client has died on the engine: {error}"
+            return _pack([Result(base.LOST, base.EXECUTOR_CRASHED, words, ())] * len(self.work))
+        except own_processes.StartError as error:
+            return _pack([_refused(f"with the env of its client, {error}")] * len(self.work))
+        finally:
+            for number, handler in before.items():
+                signal.signal(number, handler if handler is not None else signal.SIG_DFL)
+        return reply
 
     def run_on_main(self, signals: Sequence[int], ask: Callable[[], Order] | None) -> None:
         """Run all calls in this thread. Signals stop the running call."""

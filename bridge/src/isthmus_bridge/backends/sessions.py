@@ -5,11 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.backends.process_settings import Changes, keeper
-from isthmus_bridge.backends.shared_imports import Variables, imports
 from isthmus_bridge.pickles.namespaces import loading
 from isthmus_bridge.runtime import stale_imports
 from isthmus_bridge.tasks.calls import Functions, load_arguments
-from isthmus_bridge.tasks.setup import Setups, is_shipment
+from isthmus_bridge.tasks.setup import Setups
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -41,24 +40,17 @@ class Session:
         """The number of initializers that have run."""
         self._changes = Changes()
         """The settings of the process that they have changed."""
-        self._env = Changes()
-        """Those that come from the client's `env`. An initializer's imports may set variables too."""
-        self._warned: set[Variables] = set()
 
     def prepare(self, setups: Sequence[tuple[Function | None, Payload]]) -> Failure | None:
         """Run new initializers, and give the process the settings that the earlier ones left.
 
         Returns the failure of an initializer, which prevents all calls of the session.
         """
-        if not self._warned or len(setups) > self._prepared:
-            imports.leave()
         keeper.use(self._changes)
         for function, arguments in setups[self._prepared :]:
             self._prepared += 1
-            env = self._env if is_shipment(arguments) else Changes()
-            with keeper.recording(self._changes), keeper.recording(env):
+            with keeper.recording(self._changes):
                 self._setups.run(self._number, self._define(function), arguments)
-        imports.enter(frozenset(self._env.variables.items()), self._warned)
         return self._setups.broken.get(self._number)
 
     def load(

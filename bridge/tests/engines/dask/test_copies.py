@@ -26,6 +26,7 @@ for _ in range(2):
         "sqlite3.connect('inner/out').execute('pragma user_version = 1')",
         "os.system('echo 1 >> inner/out')",
         "open('out', 'w').close()",
+        "os.makedirs('out/new', exist_ok=True)",
     ],
 )
 def test_the_first_write_is_reported(tmp_path, write):

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
 
 import dask.array as da
 import numpy as np
 import pytest
+import scipy.sparse
+import xarray
 
 from isthmus import Client
 
@@ -42,3 +45,63 @@ def test_the_lock_excludes_other_processes(cluster: Client, tmp_path: Path) -> N
     target: Any = WholeFile(path)
     da.store(da.ones(60_000, chunks=1000), target, scheduler=cluster)
     assert np.load(path).all()
+
+
+class Counting(WholeFile):
+    """Its copy changes, but the data reach the file."""
+
+    writes = 0
+
+    def __setitem__(self, index: Any, part: Any) -> None:
+        super().__setitem__(index, part)
+        self.writes += 1
+
+
+class Readable(Counting):
+    def __getitem__(self, index: Any) -> Any:
+        return np.load(self.path)[index]
+
+
+def targets_in_memory() -> list[Any]:
+    class Parts:
+        def __init__(self) -> None:
+            self.parts: list[Any] = []
+
+        def __setitem__(self, index: Any, part: Any) -> None:
+            self.parts.append(part)
+
+    class Talking(Parts):
+        def __setitem__(self, index: Any, part: Any) -> None:
+            Path(os.devnull).write_text("stored")
+            super().__setitem__(index, part)
+
+        def __getitem__(self, index: Any) -> Any:
+            return self.parts[-1]
+
+    whole = np.zeros((2, 2))
+
+    class Closure:
+        def __setitem__(self, index: Any, part: Any) -> None:
+            whole[index] = part
+
+    return [Parts(), Talking(), Closure(), xarray.DataArray(whole), scipy.sparse.lil_array((2, 2))]
+
+
+@pytest.mark.parametrize("target", targets_in_memory(), ids=lambda one: type(one).__name__)
+def test_any_other_target_in_memory_is_refused(cluster: Client, target: Any) -> None:
+    with pytest.raises(ValueError, match=f"cannot fill this {type(target).__name__}"):
+        da.store(da.ones((2, 2), chunks=1), target, scheduler=cluster)
+
+
+@pytest.mark.parametrize("kind", [Counting, Readable])
+def test_a_target_that_counts_its_writes_is_filled(cluster: Client, tmp_path: Path, kind: Any) -> None:
+    np.save(path := tmp_path / "a.npy", np.zeros(4))
+    da.store(da.ones(4, chunks=2), kind(path), scheduler=cluster)
+    assert np.load(path).all()
+
+
+def test_an_object_around_a_mapped_file_is_filled(cluster: Client, tmp_path: Path) -> None:
+    mapped = np.memmap(tmp_path / "a", "f8", "w+", shape=4)
+    target: Any = xarray.DataArray(mapped)
+    da.store(da.ones(4, chunks=2), target, scheduler=cluster)
+    assert mapped.all()

@@ -12,6 +12,7 @@ import ast
 import asyncio
 import collections
 import contextlib
+import pickle
 import re
 import sys
 import threading
@@ -32,6 +33,7 @@ from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBac
 from isthmus_bridge.engines.dask import local, port, tls
 from isthmus_bridge.engines.dask.claims import CLAIMS_TEXT
 from isthmus_bridge.engines.dask.driver import adapter
+from isthmus_bridge.engines.dask.driver.parcel import Remote
 from isthmus_bridge.engines.dask.local import CLUSTER_DEFAULTS
 from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.engines.dask.whole_graphs import MARK, is_graph
@@ -59,9 +61,10 @@ _NAMES = {"GPU": "gpu", "MEMORY": "memory"}
 _WORKER_DIED = "the Dask worker that ran it died, or was killed at its memory limit; its log says which"
 
 _WORKER_TEXT = """
+import functools
 import types
 
-def plugin(*package):
+def plugin(pickles, *package):
     from distributed.diagnostics.plugin import WorkerPlugin
 
     class Isthmus(WorkerPlugin):
@@ -70,6 +73,7 @@ def plugin(*package):
         def setup(self, worker):
             here = types.ModuleType("isthmus_boot")
             here.run, here.order = run_group, order_groups
+            here.pickles = pickles
             here.problem = install(*package)
             sys.modules["isthmus_boot"] = here
 
@@ -95,7 +99,10 @@ def run_group(name, data, given, replies, *buffers):
     if is_graph := "isthmus_bridge.tied.dask_graphs" in given:
         secede()
     is_alone = worker.state.nthreads == 1 and not is_graph
-    data, buffers = remote.run(name, (data, list(buffers)), is_alone=is_alone, given=given, replies=replies)
+    own_process = importlib.import_module("isthmus_bridge.engines.dask.own_process")
+    process = functools.partial(own_process.Process, sys.modules["isthmus_boot"].pickles)
+    how = {"is_alone": is_alone, "given": given, "replies": replies, "process": process}
+    data, buffers = remote.run(name, (data, list(buffers)), **how)
     # Dask can determine the size of a memoryview.
     return data, [memoryview(one) for one in buffers]
 
@@ -188,9 +195,9 @@ class DaskBackend(GroupingBackend):
             )
             package = carried()
             text = boot_text() + _WORKER_TEXT
-            client.register_plugin(
-                _Plugin("exec(text, globals()) or plugin(*package)", text=text, package=tuple(package))
-            )
+            pickles = tuple(pickle.dumps(Remote(*one)) for one in (("worker", "Plugin"), ("process", "main")))
+            make = "exec(text, globals()) or plugin(pickles, *package)"
+            client.register_plugin(_Plugin(make, text=text, pickles=pickles, package=tuple(package)))
             # It unpickles the graphs that go to Dask whole, which may name our modules.
             install = "exec(text, globals()) or (lambda: install(*package))"
             client.run_on_scheduler(_RemoteExpression(install, text=boot_text(), package=tuple(package)))

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 from isthmus_bridge.base import client_features
 from isthmus_bridge.base.released_names import keep_released_names
+from isthmus_bridge.engines.dask.driver import targets
 from isthmus_bridge.runtime import engine_calls
 
 if TYPE_CHECKING:
@@ -20,10 +21,6 @@ Exclusion = Literal["isthmus", "dask", "order"]
 """What keeps writers apart: a lock of one of the two schedulers, or dependencies in their graph."""
 
 _is_task_of_dask: Final = ContextVar("isthmus_task_of_dask", default=False)
-#: Stores of Zarr 2 and 3, and a file system of fsspec. A copy of a zip file has an index of its own.
-_OF_ONE_PROCESS: Final = frozenset({"MemoryStore", "MemoryFileSystem", "ZipStore", "dict"})
-#: The attributes in which stores and file systems keep the one that they wrap.
-_WRAPPED: Final = ("_store", "_mutable_mapping", "fs", "sync_fs")
 
 
 def lock_of_dask(name: str) -> Any:
@@ -43,32 +40,10 @@ def call(how: Exclusion, lock: Any, function: Callable[..., Any], /, *args: Any,
 
 def store(how: Exclusion, lock: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
     """Like `call`, for a chunk of `dask.array.store`. Refuses a target of which each task has a copy."""
-    numpy, target = import_module("numpy"), args[1]
-    if isinstance(target, numpy.ndarray):
-        while target is not None and not (isinstance(target, numpy.memmap) and target.mode in {"r+", "w+"}):
-            target = getattr(target, "base", None)
-        if target is None and not kwargs.get("return_stored"):
-            raise ValueError(
-                "dask.array.store cannot fill an array in the memory of your program, because each task "
-                "gets a copy of it. Write target[...] = source.compute(), store into a file, or pass "
-                'scheduler="threads"'
-            )
+    if isinstance(lock, str) and targets.is_mapped(args[1]):
         # The parts of a mapped file can be written at the same time.
-        lock = None if isinstance(lock, str) else lock
-    elif type(target).__module__.startswith("zarr.") and _is_of_one_process(target.store):
-        # `distributed` has this type of error.
-        raise RuntimeError(
-            "cannot store into a Zarr array in memory or in an open zip file, because each task gets a copy "
-            'of it. Store into a folder or at a URL, or use scheduler="threads"'
-        )
-    return call(how, lock, function, *args, **kwargs)
-
-
-def _is_of_one_process(place: object) -> bool:
-    if any(kind.__name__ in _OF_ONE_PROCESS for kind in type(place).__mro__):
-        return True
-    fields = getattr(place, "__dict__", {})
-    return any(_is_of_one_process(fields[name]) for name in _WRAPPED if name in fields)
+        lock = None
+    return call(how, lock, targets.store, function, *args, **kwargs)
 
 
 def _is_on_dask() -> bool:

@@ -26,6 +26,7 @@ from isthmus_bridge.backends.base import BackendError, Options
 from isthmus_bridge.backends.carrying import carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
+from isthmus_bridge.backends.variables import DIGEST
 from isthmus_bridge.engines.ray import environments, errors, local, probe, task
 from isthmus_bridge.engines.ray.driver import adapter
 from isthmus_bridge.engines.ray.head import HEAD_ENVIRONMENT, UV_RUN, Head
@@ -56,13 +57,12 @@ _ARGUMENTS = {"cpu": "num_cpus", "gpu": "num_gpus", "memory": "memory"}
 
 def _imported() -> Any:
     """Import Ray, and undo its changes to this process."""
+    os.environ.setdefault(UV_RUN, "0")
     hook = sys.excepthook
     import ray
 
     # Otherwise any call of Ray between two connections starts a cluster, open to the network.
     RAY.auto_init_hook.enable_auto_connect = False
-    if UV_RUN not in os.environ:
-        setattr(RAY.constants, UV_RUN, False)
     sys.excepthook = hook
     atexit.unregister(RAY.worker.shutdown)
     logging.getLogger("ray").setLevel(logging.ERROR)
@@ -254,14 +254,24 @@ class RayBackend(GroupingBackend):
         except Exception as error:
             raise BackendError(f"Ray refuses its options: {errors.summary(error)}") from error
 
-    def _with(self, options: Options) -> Any:
-        """The remote function for calls with these options, which replace those of the address."""
-        if not options.resources and not options.engine_json:
+    def _with(self, options: Options, digest: str = "") -> Any:
+        """The remote function for calls with these options, which replace those of the address.
+
+        Ray keeps other workers for each `runtime_env`, and so for each `digest` of a client's `env`.
+        """
+        if not options.resources and not options.engine_json and not digest:
             return self._run
         asked = dict(options.resources)
-        how = {argument: asked.pop(name) for name, argument in _ARGUMENTS.items() if name in asked}
+        how: dict[str, Any] = {
+            argument: asked.pop(name) for name, argument in _ARGUMENTS.items() if name in asked
+        }
         how["resources"] = self._how.get("resources", {}) | asked
-        return self._function.options(**self._how | how | options.engine())
+        how = self._how | how | options.engine()
+        if digest:
+            environment = how.get("runtime_env") or {}
+            marked = (environment.get("env_vars") or {}) | {DIGEST: digest}
+            how["runtime_env"] = environment | {"env_vars": marked}
+        return self._function.options(**how)
 
     def watch(self) -> None:
         now = time.monotonic()
@@ -306,7 +316,8 @@ class RayBackend(GroupingBackend):
         prefix = key_prefix(group.name)
         self._key_prefixes[prefix] = None
         arguments = (self._package, (signal.SIGINT,), begun_seconds, group.name, prefix, data, origins)
-        group.handle = self._with(group.options).remote(*arguments, group.replies, *buffers)
+        function = self._with(group.options, group.variables.get(DIGEST, ""))
+        group.handle = function.remote(*arguments, group.replies, *buffers)
         group.handle.future().add_done_callback(partial(self._done, group.name))
 
     def _done(self, name: str, future: Future[Any]) -> None:

@@ -9,7 +9,6 @@ __all__ = ["RAY"]
 RAY: Final = Adapter(
     auto_init_hook="ray._private.auto_init_hook",
     head_resource="ray._common.constants:HEAD_NODE_RESOURCE_NAME",
-    constants="ray._private.ray_constants",
     worker="ray._private.worker",
     init_grpc_channel="ray._private.grpc_utils:init_grpc_channel ray._private.utils:init_grpc_channel",
     create_package="ray._private.runtime_env.packaging:create_package",

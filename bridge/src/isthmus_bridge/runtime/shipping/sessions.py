@@ -174,7 +174,8 @@ def _set_up_engine(has_code: bool, env: Mapping[str, str] | None) -> None:
             "packages, py_modules and working_dir work only on the workers of Isthmus, and this task runs "
             'on an engine: submit it with backend="native", or install the code there'
         )
-    os.environ.update(env or {})
+    # The process has mostly started with them. Setting one again would count as a change for its other calls.
+    os.environ.update({name: value for name, value in (env or {}).items() if os.environ.get(name) != value})
 
 
 keep_released_names(__name__)

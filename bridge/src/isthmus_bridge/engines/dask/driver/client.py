@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 import dask.config
 import distributed
 
-from isthmus_bridge.drivers import current
+from isthmus_bridge.drivers import current, written
 from isthmus_bridge.engines.dask.driver import parcel
 from isthmus_bridge.engines.dask.driver import session as dask_session
 from isthmus_bridge.engines.dask.driver.cluster import Engine
@@ -31,6 +31,12 @@ _connecting: Final = threading.RLock()
 _implicit: Final[list[Any]] = []
 """Dask itself has only a weak reference to its default client."""
 _is_implicit: Final = contextvars.ContextVar("is_implicit", default=False)
+_NO_THREADS: Final = (
+    f"{written.NOTICE}has made no Client, so its collections are computed on the cluster, and not by threads "
+    "of its own process. Tasks change only copies of the program's objects, and callbacks such as "
+    "ProgressBar see nothing. To keep the threads, set DASK_SCHEDULER=threads or call "
+    'dask.config.set(scheduler="threads")\n'
+)
 
 
 def _wrap(owner: Any, name: str, wrapper: Callable[..., Any]) -> None:
@@ -81,7 +87,8 @@ def _initialize(usual: Any, client: Any, /, *args: Any, **settings: Any) -> None
         # The program has this address from one of its clusters, whose processes it wants to use.
         session = dask_session.sessions[-1]
     else:
-        session = Session(is_live=_is_implicit.get() or of_cluster.get("processes") is False)
+        is_live = _is_implicit.get() or of_cluster.get("processes") is False
+        session = Session(is_live=is_live, resources=of_cluster.get("resources"))
     # Without an address, the client makes a `LocalCluster` of its further arguments, and closes it later.
     with dask.config.set({"scheduler-address": None}):
         usual(security=session.security, session=session, **given)
@@ -96,7 +103,8 @@ def _default_client(usual: Any, c: Any = None) -> Any:
             raise
     with _connecting:
         if not _implicit or _implicit[0].status == "closed":
-            # Without Isthmus, threads of this process would compute the collection.
+            if not _implicit:
+                sys.stderr.write(_NO_THREADS)
             token = _is_implicit.set(True)
             try:
                 _implicit[:] = [distributed.Client()]

@@ -45,7 +45,8 @@ class Engine(distributed.LocalCluster):  # type: ignore[misc]
                 one for one in (*given, *given.get("worker_kwargs", ())) if one not in _OBEYED
             )
             loaded("link", "warn")("LocalCluster starts nothing" + (ignored and f", and ignores {ignored}"))
-        self._session = session or Session(is_live=given.get("processes") is False)
+        resources = given.get("worker_kwargs", {}).get("resources")
+        self._session = session or Session(is_live=given.get("processes") is False, resources=resources)
         self.security, self._pool = self._session.security, None
         Cluster.__init__(self, given.get("asynchronous", False), given.get("loop"), name=given.get("name"))
         self.scheduler_spec, self.new_spec = dict[str, Any](), dict[str, Any]()

@@ -7,9 +7,8 @@ import ctypes
 import os
 import struct
 import sys
-from typing import Any, Final
+from typing import Final
 
-_WRITING: Final = os.O_WRONLY | os.O_RDWR
 #: `IN_MODIFY`, `IN_CLOSE_WRITE`, `IN_MOVED_TO` and `IN_CREATE`.
 _EVENTS: Final = 0x2 | 0x8 | 0x80 | 0x100
 #: A `struct inotify_event` ends with the length of the name that follows it.
@@ -18,31 +17,22 @@ _CACHE: Final = "__pycache__"
 
 
 class Copies:
-    """Linux reports the writes of compiled code and of child processes. Python reports its own anywhere."""
+    """Linux reports the writes, also those of compiled code and of child processes."""
 
     def __init__(self, folders: list[str]) -> None:
-        self._untold = [os.path.join(one, "") for one in folders]
-        self._events = -1
-        if folders:
-            sys.addaudithook(self._audit)
-            self._events = _watch(folders)
-
-    def _audit(self, event: str, details: tuple[Any, ...]) -> None:
-        if event == "open" and self._untold and details[2] & _WRITING and not isinstance(details[0], int):
-            path = os.path.abspath(os.fsdecode(details[0]))
-            if path.startswith(tuple(self._untold)) and _CACHE not in path:
-                self._tell(os.path.basename(path))
+        self._has_told = False
+        self._events = _watch(folders) if folders else -1
 
     def look(self) -> None:
         """Call it when code of the driver has run, before its result is sent."""
         with contextlib.suppress(BlockingIOError):
-            while self._untold and self._events >= 0:
+            while not self._has_told and self._events >= 0:
                 for name in _names(os.read(self._events, 1 << 16)):
-                    if self._untold and name and name != _CACHE:
+                    if not self._has_told and name and name != _CACHE:
                         self._tell(name)
 
     def _tell(self, name: str) -> None:
-        self._untold.clear()
+        self._has_told = True
         # With this beginning, a client shows the line even if it does not forward output.
         sys.stderr.write(
             f"isthmus: this driver does not see that a task writes {name} to its worker's copy of the "
@@ -62,7 +52,7 @@ def _watch(folders: list[str]) -> int:
     if not is_complete:
         sys.stderr.write(
             "isthmus: this driver has a worker that cannot watch its copy of the folder with inotify, so "
-            "files that compiled code writes there are lost: write them to shared storage\n"
+            "files that tasks write there are lost: write them to shared storage\n"
         )
     return events
 

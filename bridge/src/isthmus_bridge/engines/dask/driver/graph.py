@@ -7,6 +7,7 @@ and dependencies, with tasks that hand a pickle of the original to the driver's 
 from __future__ import annotations
 
 import collections
+import functools
 import importlib
 import io
 import pickle
@@ -16,6 +17,7 @@ import cloudpickle
 import distributed
 from distributed.protocol.serialize import Serialized, ToPickle, deserialize, serialize, to_serialize
 
+from isthmus_bridge.engines.dask.driver.targets import store
 from isthmus_bridge.engines.dask.driver.values import PRIVATE, seal
 
 if TYPE_CHECKING:
@@ -45,14 +47,19 @@ class Order(NamedTuple):
         return self.mark
 
     def load(self) -> Any:
-        """The original task."""
+        """The original task, in which `dask.array.store` refuses a target in memory."""
         shared = list(map(pickle.loads, self.shared))
 
         class Unpickler(pickle.Unpickler):
             def persistent_load(self, place: Any) -> Any:
                 return shared[place]
 
-        return Unpickler(io.BytesIO(self.code)).load() if shared else pickle.loads(self.code)
+            def find_class(self, module: str, name: str) -> Any:
+                found = super().find_class(module, name)
+                is_store = f"{module}:{name}" == PRIVATE["store_chunk"]
+                return functools.partial(store, found) if is_store else found
+
+        return Unpickler(io.BytesIO(self.code)).load()
 
 
 def plugin_of(worker: Any, mark: str) -> Any:
@@ -87,8 +94,8 @@ def pickled(graph: Graph) -> Any:
     return Serialized(*serialize(to_serialize(graph), on_error="raise"))
 
 
-def rewrite(message: dict[str, Any], mark: str, settings: Any) -> dict[str, Any]:
-    """Another message "update-graph" for the same work."""
+def rewrite(message: dict[str, Any], mark: str, settings: Any) -> tuple[dict[str, Any], dict[str, float]]:
+    """Another message "update-graph" for the same work, and the most that a task needs of each resource."""
     spec = importlib.import_module(PRIVATE["task_spec"])
     expression = deserialize(message["expr_ser"].header, message["expr_ser"].frames)
     nodes = _needed(spec.convert_legacy_graph(expression.__dask_graph__()), message["keys"])
@@ -113,7 +120,16 @@ def rewrite(message: dict[str, Any], mark: str, settings: Any) -> dict[str, Any]
             nodes[key] = spec.Task(key, in_driver, order, *map(spec.TaskRef, keys), **flags)
         elif isinstance(node, spec.DataNode):
             nodes[key] = spec.DataNode(key, seal(node.value))
-    return message | {"expr_ser": pickled(Graph(nodes, annotations)), "annotations": ToPickle(for_all)}
+    changed = {"expr_ser": pickled(Graph(nodes, annotations)), "annotations": ToPickle(for_all)}
+    return message | changed, _resources(nodes, annotations.get("resources", {}), for_all.get("resources"))
+
+
+def _resources(keys: Any, by_key: dict[Any, Any], for_all: Any) -> dict[str, float]:
+    found: dict[str, float] = {}
+    for some in (for_all, *(by_key[key] for key in by_key if key in keys)):
+        for name, amount in some.items() if isinstance(some, dict) else ():
+            found[name] = max(amount, found.get(name, 0))
+    return found
 
 
 def _needed(nodes: dict[Any, Any], keys: Any) -> dict[Any, Any]:

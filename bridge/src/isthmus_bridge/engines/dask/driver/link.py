@@ -18,7 +18,7 @@ from distributed.protocol.serialize import Serialize, to_serialize
 
 from isthmus_bridge.engines.dask.driver.channel import Failure
 from isthmus_bridge.engines.dask.driver.graph import MARK, Graph, pickled, rewrite
-from isthmus_bridge.engines.dask.driver.scheduler import CREATING, restart
+from isthmus_bridge.engines.dask.driver.scheduler import CREATING, largest_resources, restart
 from isthmus_bridge.engines.dask.driver.values import by_value, seal
 from isthmus_bridge.engines.dask.driver.worker import Relay, run
 
@@ -55,6 +55,9 @@ class Link:
         self.joined: Callable[[str], Awaitable[None]] | None = None
         self.creating: Callable[[str, set[Any]], Awaitable[None]] | None = None
         self.settings: Callable[[], Any] = lambda: None
+        self.declared: dict[str, float] = {}
+        """The resources that the program has asked for its own workers, and that the engine may lack."""
+        self._offered: dict[str, float] = {}
         self._security: Any = None
         self._plugins: set[str] = set()
         _links[mark], scheme = self, address.partition("://")[0]
@@ -88,9 +91,11 @@ class Link:
         verb = message.get("op")
         if verb == "update-graph":
             try:
-                return rewrite(message, self.mark, self.settings())
+                rewritten, needs = rewrite(message, self.mark, self.settings())
+                await self._check(needs)
             except Exception as error:
                 return message | {"expr_ser": pickled(Graph({}, {}, Failure(error)))}
+            return rewritten
         if verb in {"scatter", "update_data"} and "data" in message:
             return message | {"data": {key: _sealed(one) for key, one in message["data"].items()}}
         if verb == "actor_execute":
@@ -112,6 +117,18 @@ class Link:
             warn("retire_workers is ignored")
             return _Answer({})
         return await self._register(str(verb), message)
+
+    async def _check(self, needs: dict[str, float]) -> None:
+        """Dask would wait for ever for a worker that only the program's own cluster would have had."""
+        for name, amount in needs.items():
+            if self._offered.get(name, 0) < amount <= self.declared.get(name, 0):
+                self._offered = await self.ask(largest_resources)
+                if amount > (most := self._offered.get(name, 0)):
+                    raise RuntimeError(
+                        f"a task needs the resource {name}={amount:g}, but Dask's workers offer at most "
+                        f"{most:g}. A driver joins that cluster, and cannot add resources: use a cluster "
+                        "that has them. If its autoscaler will add them, do not declare them in the program"
+                    )
 
     def _run(self, message: dict[str, Any]) -> dict[str, Any]:
         args = self.mark, [message[name] for name in _PICKLES], message["wait"]

@@ -1,6 +1,7 @@
 """The process in which one worker of Dask runs the code of one driver.
 
-It has the driver's modules, variables and working folder, so the worker itself never gets them.
+It has the driver's modules, variables and working folder, so the worker itself never gets them. Without
+a mark, it runs the calls of a backend instead; see `engines.dask.own_process`.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from distributed.utils import has_arg, iscoroutinefunction, set_thread_state
 from isthmus_bridge.engines.dask.driver.channel import Channel, checked
 from isthmus_bridge.engines.dask.driver.copies import Copies
 from isthmus_bridge.engines.dask.driver.link import Link, separate_futures
-from isthmus_bridge.engines.dask.driver.stand_in import Worker
+from isthmus_bridge.engines.dask.driver.stand_in import Worker, WorkerLog
 from isthmus_bridge.engines.dask.driver.values import PRIVATE, libraries, seal, separate_tokens
 from isthmus_bridge.engines.dask.driver.worker import GRACE_SECONDS, moved
 
@@ -78,9 +79,11 @@ class _Process:
     def __init__(self, facts: dict[str, Any]) -> None:
         self._loop, self._values = asyncio.get_running_loop(), _Values(facts["cache_bytes"])
         self._channel = Channel(socket.socket(fileno=facts["descriptor"]), {"handle": self._handle})
-        self._worker = Worker(
-            self._channel, facts, Link(facts["mark"], facts["scheduler"]).secure(facts["security"])
-        )
+        security = facts["security"]
+        if facts["mark"]:
+            security = Link(facts["mark"], facts["scheduler"]).secure(security)
+        self._worker = Worker(self._channel, facts, security)
+        logging.getLogger("distributed.worker").addHandler(WorkerLog(self._channel))
         self._tasks = ThreadPoolExecutor(facts["threads"], thread_name_prefix="Dask-Default-Threads")
         self._actors = ThreadPoolExecutor(1, thread_name_prefix="Dask-Actor-Threads")
         self._busy: set[int] = set()
@@ -167,6 +170,12 @@ class _Process:
         self._values.add(number, result)
         return "value", sealed
 
+    def evaluate(self, key: Any, expression: str, names: dict[str, Any]) -> Any:
+        """The value of an expression. With a key, it is evaluated as that task."""
+        if key is None:
+            return eval(expression, names)
+        return self._in_thread(self._tasks, lambda: eval(expression, names), key=key)
+
     def _follow(self, settings: Any) -> None:
         if settings is None or settings == self._settings:
             return
@@ -219,14 +228,17 @@ class _Process:
         if hasattr(plugin := self._worker.plugins.pop(name, None), "teardown"):
             self._on_loop(lambda: plugin.teardown(worker=self._worker))
 
-    def transition(self, *what: Any) -> None:
-        """See `WorkerPlugin.transition`."""
-        for name, plugin in list(self._worker.plugins.items()):
-            try:
-                if hasattr(plugin, "transition"):
-                    plugin.transition(*what)
-            except Exception:
-                logging.getLogger("distributed.worker").exception("Plugin %s failed", name)
+    def transition(self, key: Any, start: str, finish: str, fields: dict[str, Any], number: int) -> None:
+        """See `WorkerPlugin.transition`. The task had these fields then, and the value with this number."""
+        found = self._values.find([number])
+        values = {key: found[number]} if found else {}
+        with self._worker.rewound(key, fields, values):
+            for name, plugin in list(self._worker.plugins.items()):
+                try:
+                    if hasattr(plugin, "transition"):
+                        plugin.transition(key, start, finish)
+                except Exception:
+                    logging.getLogger("distributed").exception("Plugin %s failed", name)
 
     def move(self, moves: dict[str, str]) -> None:
         """The driver's folders are about to be removed. Go on in these copies."""
@@ -251,11 +263,13 @@ def main(facts: dict[str, Any]) -> None:
         stream.reconfigure(encoding="utf-8", line_buffering=True, write_through=False)
     dask.config.update(dask.config.config, facts["config"])
     dask.config.update(dask.config.config, pickle.loads(facts["changes"]))
-    logging.getLogger("distributed").setLevel(logging.WARNING)
+    for handler in logging.getLogger("distributed").handlers:
+        handler.setLevel(logging.WARNING)
     importlib.import_module(facts["transport"])
     libraries[:] = facts["libraries"]
-    separate_tokens(facts["mark"].partition("-")[0])
-    separate_futures(facts["mark"].partition("-")[0])
+    if facts["mark"]:
+        separate_tokens(facts["mark"].partition("-")[0])
+        separate_futures(facts["mark"].partition("-")[0])
 
     async def serve() -> None:
         await _Process(facts).serve()

@@ -31,6 +31,8 @@ LOOK_SECONDS: Final = 0.1
 """How soon the end of a driver is noticed."""
 LEAVE_SECONDS: Final = 10.0
 """How long a clean-up waits for that. Tasks that another client wants too go on."""
+RESTART_SECONDS: Final = 10.0
+"""How long a cluster without workers is taken for one whose workers restart."""
 
 
 def _mark(task: Any) -> str:
@@ -157,6 +159,18 @@ async def restart(mark: str, dask_scheduler: Any) -> None:
             dask_scheduler.client_releases_keys(keys, client)
             dask_scheduler.client_send(client, {"op": "restart"})
     await plugin.on_workers(restart_on_worker)
+
+
+async def largest_resources(dask_scheduler: Any) -> dict[str, float]:
+    """The most that one worker has of each resource."""
+    until = time.monotonic() + RESTART_SECONDS
+    while not dask_scheduler.workers and time.monotonic() < until:
+        await asyncio.sleep(LOOK_SECONDS)
+    found: dict[str, float] = {}
+    for worker in dask_scheduler.workers.values():
+        for name, amount in worker.resources.items():
+            found[name] = max(amount, found.get(name, 0))
+    return found
 
 
 def announce(verb: str, names: set[Any], dask_scheduler: Any) -> list[str]:

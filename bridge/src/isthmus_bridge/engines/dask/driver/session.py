@@ -7,6 +7,7 @@ import os
 import sys
 from typing import Any, Final
 
+import dask.config
 import distributed
 
 from isthmus_bridge.drivers import current
@@ -24,14 +25,19 @@ sessions: Final[list[Session]] = []
 
 
 class Session:
-    """With `is_live`, tasks follow later changes of the variables and the working folder, as threads do."""
+    """With `is_live`, tasks follow later changes of the variables and the working folder, as threads do.
 
-    def __init__(self, *, is_live: bool = False) -> None:
+    `resources` is that argument of the program's `LocalCluster` or `Client`.
+    """
+
+    def __init__(self, *, is_live: bool = False, resources: dict[str, float] | None = None) -> None:
         self.engine = dask_parcel.engine()
         self.parcel = dask_parcel.pack(self.engine)
         self.link = link = loaded("link", "Link")(self.parcel["mark"], self.engine["address"])
         self.security = link.secure(self.engine["security"])
         link.joined, link.creating, link.owns_engine = self._join, self._create, self.engine["is_own"]
+        declared = resources or dask.config.get("distributed.worker.resources", None) or {}
+        link.declared = {name: float(amount) for name, amount in declared.items()}
         if is_live:
             link.settings = self._settings
         self._variables = set(self.parcel["variables"])

@@ -6,6 +6,8 @@ What the program stores on it stays in this process. Anything else is looked up 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import logging
 import os
 import threading
 from typing import TYPE_CHECKING, Any
@@ -19,6 +21,8 @@ from isthmus_bridge.engines.dask.driver.channel import checked
 from isthmus_bridge.engines.dask.driver.values import by_value, seal
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from isthmus_bridge.engines.dask.driver.channel import Channel
 
     Route = tuple[tuple[str, Any], ...]
@@ -104,6 +108,49 @@ class _Layered(dict[Any, Any]):
         return self[key] if key in self else default  # noqa: SIM401 - this is `get`
 
 
+class _Rewound(Distant):
+    """A mapping by keys of tasks. A plugin hears of a transition later, when the worker has moved on."""
+
+    def __init__(self, channel: Channel, route: Route) -> None:
+        super().__init__(channel, route, _thread=threading.local())
+
+    @contextlib.contextmanager
+    def showing(self, entries: dict[Any, Any]) -> Iterator[None]:
+        """Within the block, this thread finds these entries."""
+        self._thread.entries = entries
+        try:
+            yield
+        finally:
+            del self._thread.entries
+
+    def __getitem__(self, key: Any) -> Any:
+        shown = getattr(self._thread, "entries", {})
+        return shown[key] if key in shown else super().__getitem__(key)
+
+    def __contains__(self, key: Any) -> bool:
+        return key in getattr(self._thread, "entries", {}) or super().__contains__(key)
+
+    def get(self, key: Any, default: Any = None) -> Any:
+        return self[key] if key in self else default  # noqa: SIM401 - this is `get`
+
+
+class WorkerLog(logging.Handler):
+    """Passes records to the logger of the real worker, whose lines `Client.get_worker_logs` returns."""
+
+    def __init__(self, channel: Channel) -> None:
+        super().__init__()
+        self._channel = channel
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """See `logging.Handler`."""
+        try:
+            self._channel.call("log", record.name, record.levelno, self.format(record))
+        except ConnectionError:
+            return
+        except Exception:
+            self.handleError(record)
+
+
 class Worker(Distant):
     """It has an event loop and connections of its own, so that the clients of tasks belong to the driver."""
 
@@ -115,7 +162,9 @@ class Worker(Distant):
         self.plugins = _Layered(Distant(channel, (("attribute", "plugins"),)))
         state = (("attribute", "state"),)
         actors = _Layered(Distant(channel, (*state, ("attribute", "actors"))))
-        self.state = Distant(channel, state, actors=actors, nthreads=facts["threads"])
+        tasks = _Rewound(channel, (*state, ("attribute", "tasks")))
+        self.data = _Rewound(channel, (("attribute", "data"),))
+        self.state = Distant(channel, state, actors=actors, tasks=tasks, nthreads=facts["threads"])
         self._client: Any = None
         self._connecting = threading.Lock()
 
@@ -140,6 +189,14 @@ class Worker(Distant):
                     direct_to_workers=True, name="worker", **({"timeout": timeout} if timeout else {}),
                 )  # fmt: skip
             return self._client
+
+    @contextlib.contextmanager
+    def rewound(self, key: Any, fields: dict[str, Any], values: dict[Any, Any]) -> Iterator[None]:
+        """Within the block, this thread finds that the task has these fields, and `data` these values."""
+        route = ("attribute", "state"), ("attribute", "tasks"), ("item", key)
+        task = Distant(self._channel, route, **fields)
+        with self.state.tasks.showing({key: task}), self.data.showing(values):
+            yield
 
     def get_current_task(self) -> Any:
         """See `distributed.Worker`."""

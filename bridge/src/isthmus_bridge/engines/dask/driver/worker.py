@@ -9,9 +9,11 @@ import asyncio
 import codecs
 import collections.abc
 import contextlib
+import copy
 import enum
 import inspect
 import itertools
+import logging
 import os
 import pickle
 import shutil
@@ -32,7 +34,7 @@ import dask.config
 import distributed
 import psutil
 from distributed.comm.registry import get_backend
-from distributed.utils import sync, thread_state
+from distributed.utils import set_thread_state, sync
 
 from isthmus_bridge.engines.dask.driver.channel import Channel, EndedError, checked
 from isthmus_bridge.engines.dask.driver.graph import MARK, Order, plugin_of
@@ -53,6 +55,12 @@ _START: Final = (
     "pickle.loads(main)(pickle.loads(facts))"
 )
 _PLAIN: Final = (str, bytes, int, float, type(None), enum.Enum)
+_TASK_FIELDS: Final = (
+    "key", "prefix", "state", "priority", "exception", "traceback", "exception_text", "traceback_text",
+    "nbytes", "startstops", "start_time", "stop_time", "annotations", "resource_restrictions", "metadata",
+    "done",
+)  # fmt: skip
+"""What a plugin gets of a task as it was at a transition. Anything else is read from the present task."""
 
 
 def moved(path: str, moves: dict[str, str]) -> str:
@@ -101,6 +109,7 @@ class _Process:
         self.calls, self.used_at, self.has_ended = 0, time.monotonic(), False
         self._threads = ThreadPoolExecutor(CALLS_MAX, MARK)
         handlers: dict[str, Any] = {"inputs": self._inputs, "reach": self._reach, "on_loop": self._on_loop}
+        handlers["log"] = lambda name, level, text: logging.getLogger(name).log(level, "%s", text)
         self.channel = Channel(ours, handlers)
         threading.Thread(target=self.channel.serve, name=MARK, daemon=True).start()
         self._pipes: dict[int, Any] = {1: self.child.stdout, 2: self.child.stderr}
@@ -161,7 +170,10 @@ class _Process:
 
     def _reach(self, route: Any, key: Any) -> tuple[str, Any]:
         """See `stand_in.Distant`. The plugin for shuffles asks which task its thread runs."""
-        thread_state.key = key
+        with set_thread_state(key=key):
+            return self._follow(route)
+
+    def _follow(self, route: Any) -> tuple[str, Any]:
         found = owner = self._worker
         for step, what in route:
             owner = found
@@ -215,10 +227,15 @@ class Plugin(distributed.WorkerPlugin):  # type: ignore[misc]
             process.news.append(("drop", process.numbers.pop(key)[0], key))
             process.kept.discard(key)
         if self.plugins:
-            annotations = getattr(self.worker.state.tasks.get(key), "annotations", None) or {}
+            task = self.worker.state.tasks.get(key)
+            annotations = getattr(task, "annotations", None) or {}
             if key in self._own_keys or annotations.get(MARK) == self.mark:
                 (self._own_keys.discard if finish == "forgotten" else self._own_keys.add)(key)
-                process.news.append(("transition", key, start, finish))
+                fields = {
+                    name: copy.copy(getattr(task, name)) for name in _TASK_FIELDS if hasattr(task, name)
+                }
+                number = process.numbers.get(key, (-1,))[0]
+                process.news.append(("transition", key, start, finish, fields, number))
 
     def write(self, descriptor: int, text: str) -> None:
         """Send text to the driver's standard output or error."""

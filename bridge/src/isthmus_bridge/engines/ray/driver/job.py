@@ -43,8 +43,14 @@ def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -
     known = {name: value for name, value in variables.items() if name not in own} | plain
     run = _description(shipped, known) | {"keeps_copy": bool(given.get("working_dir"))}
     escaped = {name: value.replace("$", _DOLLAR) for name, value in variables.items()}
-    if not (shipped.working_dir or shipped.modules) and (given.get("image_uri") or given.get("container")):
-        # Ray allows no files beside an image.
+    if given.get("image_uri") or given.get("container"):
+        if shipped.working_dir or shipped.modules:
+            warnings.warn(
+                "Ray allows no files beside an image, so its workers have only the image's own code and "
+                "files, and not those of this driver's folder",
+                RuntimeWarning,
+                stacklevel=3,
+            )
         return given | {
             "env_vars": {name: one for name, one in escaped.items() if one != startup.UNSET} | own
         }
