@@ -41,9 +41,15 @@ package enum Event: Sendable, BitwiseCopyable {
     case taskAttached(TaskHandle)
     /// This open session has used all sequence numbers up to this one, although their tasks are gone.
     case sequencesSkipped(SessionHandle, upTo: UInt64)
-    /// The task continues the work of others: its attempts have higher numbers than this, and it has at most
-    /// so many retries. A number counts only for a task that has had no attempt.
-    case attemptsUsed(TaskHandle, upTo: UInt32, retriesLeft: UInt16)
+    /// The task, which has had no attempt, continues the work of others. Its attempts have higher numbers than
+    /// theirs, and it is placed as if their executors and workers had died with it.
+    case attemptsUsed(TaskHandle, upTo: UInt32, crashes: UInt8, deaths: UInt8, absences: UInt8)
+    /// One of those others could not be loaded on this worker.
+    case loadFailed(TaskHandle, on: WorkerHandle)
+    /// See `SingleAttempts.swift`. It is not stored, so a restored session needs it before its tasks.
+    case repeatsForbidden(SessionHandle)
+    /// The session shares the slots with others as one of so many that act for the same client.
+    case shareSplit(SessionHandle, among: UInt32)
     /// All records up to this number of `Action.record` are in the store.
     case recorded(upTo: UInt64)
     /// The session of a client has ended. All its tasks are dropped, each with a `forget` in this turn or a
@@ -105,10 +111,13 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
         static let held = Notes(rawValue: 1 << 1)
         static let largeArguments = Notes(rawValue: 1 << 2)
         static let lacksMemory = Notes(rawValue: 1 << 3)
+        static let named = Notes(rawValue: 1 << 4)
     }
 
     /// False for an exception that the task's `retry_on` does not include.
     package var isRetryable: Bool { notes.contains(.retryable) }
+    /// Whether the task has a `retry_on` that includes this failure, such as a timeout.
+    var isNamed: Bool { notes.contains(.named) }
     /// Whether the worker keeps the value until it is told to drop it.
     package var isHeld: Bool { notes.contains(.held) }
     /// Whether the arguments had at least `Limits.transferBytesMin`.
@@ -118,8 +127,8 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
 
     package init(
         task: TaskHandle, attempt: UInt32, worker: WorkerHandle, status: OutcomeStatus, reason: OutcomeReason,
-        codec: Codec, isRetryable: Bool = true, ranMicroseconds: UInt32, valueBytes: UInt32 = 0,
-        isHeld: Bool = false, argumentBytes: Int = 0, lacksMemory: Bool = false
+        codec: Codec, isRetryable: Bool = true, isNamed: Bool = false, ranMicroseconds: UInt32,
+        valueBytes: UInt32 = 0, isHeld: Bool = false, argumentBytes: Int = 0, lacksMemory: Bool = false
     ) {
         self.task = task
         self.attempt = attempt
@@ -128,6 +137,7 @@ package struct AttemptReport: Sendable, BitwiseCopyable {
         self.reason = reason
         self.codec = codec
         notes = isRetryable ? .retryable : []
+        if isNamed { notes.insert(.named) }
         if lacksMemory { notes.insert(.lacksMemory) }
         if isHeld { notes.insert(.held) }
         if argumentBytes >= Limits.transferBytesMin { notes.insert(.largeArguments) }

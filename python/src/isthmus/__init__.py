@@ -51,6 +51,7 @@ from .errors import (
     ServiceError,
     SessionLost,
     SessionRefused,
+    Snooze,
     TaskLost,
     TaskModuleNotFound,
     TaskNotLoadable,
@@ -74,7 +75,7 @@ if TYPE_CHECKING:
     from ._actors.handle import Actor, ActorMethod
     from ._actors.listing import ActorStatus
     from ._actors.pool import ActorPool
-    from ._actors.serving import UNORDERED, PoolStatus, Serving
+    from ._actors.serving import UNORDERED, PoolStatus, Serving, batched
     from ._services.cache.cache import Cache
     from ._services.confirmation import Confirmation
     from ._services.consumer import Consumer
@@ -86,7 +87,7 @@ if TYPE_CHECKING:
         report_progress,
         report_progress_async,
     )
-    from ._services.enqueuing import Rate
+    from ._services.enqueuing import Limit, Rate
     from ._services.job_calls import JobChanges
     from ._services.job_selection import JobSelection
     from ._services.locks import Held, Lock
@@ -144,6 +145,7 @@ __all__ = [
     "JobDetails",
     "JobSelection",
     "JobStatus",
+    "Limit",
     "LimitExceeded",
     "Lock",
     "Message",
@@ -170,6 +172,7 @@ __all__ = [
     "Serving",
     "SessionLost",
     "SessionRefused",
+    "Snooze",
     "StaleCodeWarning",
     "StoreMemory",
     "Stream",
@@ -191,6 +194,7 @@ __all__ = [
     "WorkerLost",
     "as_completed",
     "as_completed_async",
+    "batched",
     "choose_client",
     "command",
     "current",
@@ -231,6 +235,7 @@ _OF_SERVICES = {
     "JobDetails": "enqueued",
     "JobSelection": "job_selection",
     "JobStatus": "enqueued",
+    "Limit": "enqueuing",
     "Lock": "locks",
     "Message": "message",
     "Queue": "queues",
@@ -262,6 +267,7 @@ _OF_PARTS = {
     "StaleCodeWarning": "_tasks.shipping.stale",
     "Stream": "_services.streams.stream",
     "as_completed_async": "_tasks.completion_async",
+    "batched": "_actors.serving",
     "command": "_values.command",
     "fetch_files": "_tasks.shipping.written",
     "fetch_files_async": "_tasks.shipping.written",

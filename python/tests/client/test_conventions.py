@@ -24,9 +24,11 @@ WITHOUT_FORM = {
     "it waits for no answer": """
         command current get_client get_devices get_task swift task *.options Actor.method Client.cancel_all
         Client.counter Client.event Client.lock Client.semaphore Client.restart_executors Queue.consume
+        ActorPool.check_health
         ActorPool.status Client.job Client.as_dask_default Message.context NodeInfo.capacity
         TaskFunction.captured TaskFunction.decorated TaskFunction.delayed TaskFunction.importable
         TaskFunction.merged_options TaskFunction.reduce_by_value Client.find_jobs Client.get_schedule""",
+    "it only marks a method": "batched",
     "it only submits": "*.stream ActorPool.submit Client.actor_pool Client.compute Client.persist",
     "a future is awaited": "Future.* Confirmation.* output show_output Message.ack Message.nack Queue.ack",
     "it is for a library that blocks": "choose_client dask_get Client.dask_get progress",

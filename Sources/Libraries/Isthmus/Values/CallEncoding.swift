@@ -39,6 +39,12 @@ struct CallEncoder {
     }
 
     mutating func append(_ argument: some Encodable) throws(IsthmusError) {
+        // Comparing types is faster than casts that fail.
+        if type(of: argument) == BoundArguments.self, let bound = argument as? BoundArguments {
+            if let problem = bound.problem { throw problem }
+            for argument in bound.positional { try append(argument) }
+            return
+        }
         positional.append(try encode(argument, "argument \(positional.count + 1)"))
     }
 
@@ -55,10 +61,13 @@ struct CallEncoder {
         try PoolArguments(positional, try named(keywords), dependencies, for: kind, areLists: areLists)
     }
 
-    /// How many of the arguments are lists.
+    /// How many of the arguments are lists or arrays.
     func listCount(_ keywords: [String: any Encodable & Sendable]) throws(IsthmusError) -> Int {
-        (positional + (try named(keywords)).map(\.value)).count {
-            if case .array = $0 { true } else { false }
+        (positional + (try named(keywords)).map(\.value)).count { value in
+            switch value {
+            case .array, .ndArray: true
+            default: false
+            }
         }
     }
 

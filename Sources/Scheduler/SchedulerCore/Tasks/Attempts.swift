@@ -33,7 +33,12 @@ extension Scheduler {
         let isHost = shared.isHost(task)
         if !isHost { learn(task, report) }
         if backends.isInUse, !isHost, !tasks[task].isGuest { judgeBackend(task, report, now: now) }
-        let sequel = isHost ? sequelOfHost(task, report) : sequel(task, report)
+        var sequel = isHost ? sequelOfHost(task, report) : sequel(task, report)
+        if sequel != .commit, isNeverRepeated(task), tasks[task].flags.contains(.idempotent),
+            sequel == .retry || sequel == .repeatAfterCrash || sequel == .lose
+        {
+            sequel = .commit
+        }
         if report.mayHaveCalled, sequel != .commit || isHost { noteRun(of: task, into: &actions) }
         if tasks[task].isGuest, report.status != .cancelled { noteServed(guest: task) }
         settleShare(task, report)
@@ -94,9 +99,9 @@ extension Scheduler {
         if row.flags.contains(.cancelledUnlessStarted), !report.mayHaveCalled { return .cancel }
         if backends.isInUse, isUnfit(task, report) { return .runElsewhere }
         switch report.status {
-        case .value, .cancelled, .timedOut, .refused:
+        case .value, .cancelled, .refused:
             return .commit
-        case .exception:
+        case .exception, .timedOut:
             let isRetried = report.allowsRetry && row.retriesLeft > 0
             return isRetried ? .retry : .commit
         case .lost:
@@ -104,6 +109,7 @@ extension Scheduler {
             case .executorCrashed, .memoryLimit:
                 if isCallOfEndingActor(task) { return .lose }
                 let again = row.flags.contains(.idempotent) && row.crashes < Limits.executorCrashesMax
+                if !again, report.allowsRetry, row.retriesLeft > 0 { return .retry }
                 return again ? .repeatAfterCrash : .commit
             case .workerLost:
                 return .lose
@@ -131,14 +137,6 @@ extension Scheduler {
             let delay = policy.delay(retry: UInt32(policy.retries - row.retriesLeft), of: taskID(task))
             self.delay(task, until: now + delay)
         }
-    }
-
-    package func retriesLeft(of task: TaskHandle) -> UInt16 { isLive(task) ? tasks[task.row].retriesLeft : 0 }
-
-    mutating func noteAttemptsUsed(of task: TaskHandle, upTo last: UInt32, retriesLeft: UInt16) {
-        guard isLive(task), tasks[task.row].phase.ending == nil else { return }
-        if tasks[task.row].attempt == 0 { tasks[task.row].attempt = last }
-        tasks[task.row].retriesLeft = min(tasks[task.row].retriesLeft, retriesLeft)
     }
 
     /// Charges the session for the real run time. If the executor was lost, the run time is unknown.

@@ -35,7 +35,7 @@ class Membership:
 
     def __init__(self, members: Sequence[Replica], plan: Version | None, serving: Serving | None) -> None:
         self.client, self.serving = members[0].target.client(), serving
-        self.plan = plan
+        self.plan = plan and plan.frozen(self.client)
         self.is_closed = False
         self.is_shared = serving is not None and serving.name is not None
         self._changing = threading.Lock()
@@ -54,6 +54,7 @@ class Membership:
     def _new_front(self, members: Sequence[Replica]) -> Front:
         front = Front(session_of(self.client), self.serving)
         front.members = front.queue.members = members
+        front.queue.members_restart = self.plan is not None and self.plan.recipe.restarts
         for member in members:
             self._follow(front, member, self.plan)
         front.step()
@@ -131,10 +132,9 @@ class Membership:
                 now, late = time.monotonic(), starting()
                 for member in late:
                     restarts = member.row.get("restarts", 0)
-                    # The cause of earlier failures may be gone.
-                    if restarts > restarts_at_first.setdefault(member, restarts) and health.keeps_failing(
-                        member
-                    ):
+                    if now - began < limits.POOL_STALE_FAILURE_SECONDS or member not in restarts_at_first:
+                        restarts_at_first[member] = restarts
+                    if restarts > restarts_at_first[member] and health.keeps_failing(member):
                         raise health.failure(member)
                 why = self._held_up(front, late) if late and now < end else ""
                 held_since = min(held_since, now) if why else math.inf
@@ -205,6 +205,7 @@ class Membership:
         with self._change() as front:
             undo = ship_edits(self.client)
             plan.code = present_code(self.client)
+            frozen = plan.frozen(self.client)
             try:
                 new = self._started(front, plan, len(self.members))
             except BaseException:
@@ -214,7 +215,7 @@ class Membership:
                 raise
             # In this order, because callers that see the new plan look up the methods of the members.
             old = self._swap(front, new)
-            self.plan = plan
+            self.plan = frozen
         self._retire(front, old)
 
     def _started(self, front: Front, plan: Version, count: int) -> list[Replica]:

@@ -3,17 +3,24 @@
 from __future__ import annotations
 
 import contextlib
+import enum
 import hashlib
 import inspect
 import os
+import pickle
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
+from types import FunctionType, ModuleType
 from typing import Any
 
+from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.tasks import actors
 
 from .._tasks.owner import engine_of
 from .._tasks.shipping.shipment import Code, of_engine
+from .._values.pickling.packing import pack
+from . import limits
 from .creation import Recipe
 from .serving import Serving
 from .target import Target
@@ -35,6 +42,18 @@ class Version:
     def make(self) -> Target:
         """Start an actor."""
         return self.recipe.make(self.args, self.kwargs, self.code)
+
+    def frozen(self, client: Any) -> Version:
+        """The same for actors that are made later, when the program may have changed arguments or globals."""
+        if self.recipe.about.is_swift:
+            return self
+        freeze = partial(_frozen, client)
+        return replace(
+            self,
+            recipe=self.recipe.with_constructor(freeze(self.recipe.constructor)),
+            args=tuple(map(freeze, self.args)),
+            kwargs={name: freeze(value) for name, value in self.kwargs.items()},
+        )
 
     def first_actors(self, size: int, serving: Serving | None) -> list[Target]:
         """Start the actors of a new pool, except those that another process has made for the same name."""
@@ -64,19 +83,41 @@ class Version:
         return whole.hexdigest()
 
 
-def _text(value: object) -> str:
+class _Frozen(Later):
+    """Stands for a value as it was when it was pickled. It is callable, because it may be a constructor."""
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        function, arguments = self.__reduce__()
+        return function(*arguments)(*args, **kwargs)
+
+
+def _frozen(client: Any, value: Any) -> Any:
+    """The value itself if it has futures, or if it is a handle that only `submit` can send."""
+    try:
+        packed = pack(engine_of(client), value, bytearray)
+    except Exception:
+        return value
+    if packed.dependencies:
+        return value
+    return _Frozen(partial(pickle.loads, buffers=list(map(pickle.PickleBuffer, packed.buffers))), packed.data)
+
+
+def _text(value: object, depth: int = limits.POOL_COMPARED_DEPTH_MAX) -> str:
     """An argument by its content. Pickles differ between processes, as the order of a set does."""
-    if value is None or isinstance(value, (str, bytes, int, float, os.PathLike)):
+    if value is None or isinstance(value, (str, bytes, int, float, os.PathLike, enum.Enum)):
         return repr(value)
+    if not depth or isinstance(value, (type, ModuleType, FunctionType)):
+        return getattr(value, "__name__", type(value).__name__)
+    text = partial(_text, depth=depth - 1)
     if isinstance(value, (list, tuple)):
-        return f"[{','.join(map(_text, value))}]"
+        return f"[{','.join(map(text, value))}]"
     if isinstance(value, (set, frozenset, dict)):
-        return f"{{{','.join(sorted(map(_text, value.items() if isinstance(value, dict) else value)))}}}"
+        return f"{{{','.join(sorted(map(text, value.items() if isinstance(value, dict) else value)))}}}"
     if hasattr(value, "tobytes"):
         return hashlib.blake2b(value.tobytes()).hexdigest()
-    # Records such as dataclasses and the models of pydantic.
-    names = getattr(type(value), "__dataclass_fields__", None) or getattr(type(value), "model_fields", ())
-    return type(value).__name__ + _text([getattr(value, name) for name in names])
+    # Private attributes are often caches or handles, which differ between processes.
+    names = [*getattr(value, "__dict__", ()), *getattr(value, "__slots__", ())]
+    return type(value).__name__ + text({one: getattr(value, one, None) for one in names if one[0] != "_"})
 
 
 def present_code(client: Any) -> Code:
