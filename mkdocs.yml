@@ -128,9 +128,7 @@ nav:
       - deploy/durable-state.md
       - deploy/files.md
       - deploy/monitoring.md
-      - deploy/alerts.md
       - deploy/scaling.md
-      - deploy/network.md
   - Concepts:
       - concepts/overview.md
       - concepts/failures.md
@@ -150,7 +148,6 @@ nav:
       - reference/commands.md
       - reference/limits.md
       - reference/glossary.md
-      - reference/versions.md
       - reference/python-client.md
       - reference/task-rules.md
       - reference/executors.md
@@ -166,7 +163,6 @@ nav:
       - Drivers and other engine rules: reference/engines.md
       - reference/durability.md
       - reference/metrics.md
-      - reference/views.md
   - More:
       - graphs/index.md
       - performance.md

@@ -3,6 +3,8 @@
     .venv/bin/python dev/oldest.py [--install] [NAME...] [-- ARGUMENTS OF PYTEST]
 
 Each integration gets an environment in .venv/oldest with its old libraries. All else comes from .venv.
+It needs Python 3.10 or 3.11, and about 7 GB, mostly for PyTorch. To add a library, list it here, in
+`isthmus_bridge.base.oldest` and under "Extras" in docs/install.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-/// The view `scaling`; see docs/reference/views.md. Amounts of demand are in nodes.
+/// The view `scaling`; see docs/reference/metrics.md. Amounts of demand are in nodes.
 package struct ScalingReport: Codable, Sendable {
     package struct Pool: Codable, Sendable {
         package let name, provider: String

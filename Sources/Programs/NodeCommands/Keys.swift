@@ -96,7 +96,7 @@ package struct Keys: ParsableCommand {
         try Screen.show("Removed \(name) from \(folder)/authorized.\n")
         if change.roles.contains(.worker) {
             try Screen.show(
-                "Its holder still has the gossip key; see docs/deploy/network.md for how to change that.\n")
+                "Its holder still has the gossip key; see docs/deploy/cluster.md for how to change that.\n")
         }
         try report(
             change, confirmed: "Revoked \(name): the running scheduler has ended its sessions.",

@@ -8,7 +8,7 @@ import re
 import unicodedata
 
 import pytest
-from kit.cluster import ROOT, eventually, temporary_cluster
+from kit.cluster import eventually, temporary_cluster
 from kit.grpc_broker import SECONDS, Broker
 
 #: It would clear the screen in two ways, and begin a line of its own.
@@ -54,10 +54,21 @@ def names_in(value):
     return set().union(*map(names_in, value)) if isinstance(value, list) else set()
 
 
-def documented(command):
-    """The names in a command's row of the reference."""
-    page = (ROOT / "docs/reference/views.md").read_text()
-    return set(re.findall(r"`(\w+)`", page.split(f"| `{command}` |")[1].split("\n")[0])) - {"results"}
+#: The names in the output of `--json`, on which users' scripts rely.
+FIELDS = {
+    "queues": "queues name ready delayed held dead size_bytes consumers waiting_puts served_by "
+    "trouble max_deliveries max_messages max_bytes paused topics subscribers kept "
+    "waiting_publishes",
+    "queues NAME --peek": "messages id time_us deliveries priority reason value size_bytes pickled_bytes "
+    "error",
+    "locks": "locks name limit waiting holders token since_us session attempt events counters value",
+    "schedules": "schedules name cron timezone every_us missed overlap function next_us last_us "
+    "running runs failures skipped last_task last_error paused",
+}
+
+
+def fields(command):
+    return set(FIELDS[command].split())
 
 
 def test_queues_and_topics_are_listed(shared, broker):
@@ -72,7 +83,7 @@ def test_queues_and_topics_are_listed(shared, broker):
     assert topic[:3] == ["listed", "1", "0"]
     listing = shared.listing("queues")
     assert {"listed", "listed.dead"} <= {queue["name"] for queue in listing["queues"]}
-    assert names_in(listing) == documented("queues")
+    assert names_in(listing) == fields("queues")
 
 
 def test_a_queue_is_peeked_refilled_and_purged(shared, broker):
@@ -87,7 +98,7 @@ def test_a_queue_is_peeked_refilled_and_purged(shared, broker):
         (first, {"orderId": 7}),
         (first + 1, list(b"raw")),
     ]
-    assert names_in(listing) == documented("queues NAME --peek")
+    assert names_in(listing) == fields("queues NAME --peek")
 
     consumer = broker.consume("work", max_messages=1)
     consumer.nack(consumer.get().id, dead=True, reason="no stock")
@@ -126,7 +137,7 @@ def test_locks_events_and_counters_are_listed(client, shared, broker):
         listing = shared.listing("locks", "gpu")
     assert sorted(row[:4] for row in holders) == sorted(["gpu", "4", "0", str(h.token)] for h in (one, other))
     assert (event, counter) == (["gpu", "set", "0"], ["gpu", "-3", "0"])
-    assert names_in(listing) == documented("locks")
+    assert names_in(listing) == fields("locks")
     eventually(lambda: shared.listing("locks")["locks"] == [], "the semaphore is free")
 
 
@@ -137,7 +148,7 @@ def test_schedules_are_listed_and_removed(client, shared):
     yearly, often = rows(shared, "schedules")
     assert (yearly[:2], often[:2]) == (["new year", "0 0 1 1 * (Europe/Berlin)"], ["often", "every 90 min"])
     assert yearly[3].endswith("-12-31T23:00:00Z")
-    assert names_in(shared.listing("schedules")) == documented("schedules")
+    assert names_in(shared.listing("schedules")) == fields("schedules")
     assert shared.listing("schedules", "often", "--remove") == {"removed": "often"}
     assert [schedule["name"] for schedule in shared.listing("schedules")["schedules"]] == ["new year"]
     for arguments in (["often"], ["often", "--remove"]):

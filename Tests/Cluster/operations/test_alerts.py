@@ -212,7 +212,7 @@ def test_a_wrong_file_stops_the_start(tmp_path, cluster):
 
 
 def test_the_manual_has_valid_files_and_all_rules(tmp_path):
-    page = (ROOT / "docs/deploy/alerts.md").read_text()
+    page = (ROOT / "docs/deploy/monitoring.md").read_text()
     examples = re.findall(r"```toml\n(.*?)```", page, re.DOTALL)
     assert examples
     for text in examples:

@@ -24,7 +24,7 @@ def test_the_table_has_what_the_package_declares() -> None:
 
 
 def test_each_library_is_in_the_manual_and_in_the_long_tests() -> None:
-    section = (ROOT / "docs/reference/versions.md").read_text()
+    section = (ROOT / "docs/install.md").read_text().split("## Extras")[1].split("\n## ")[0]
     assert set(re.findall(r"`([\w-]+)` (\d[\d.]*)", section)) == set(oldest.OLDEST.items())
     integrations = runpy.run_path(str(ROOT / "dev/oldest.py"))["INTEGRATIONS"].values()
     assert {name for one in integrations for name in one.libraries.split()} == set(oldest.OLDEST)

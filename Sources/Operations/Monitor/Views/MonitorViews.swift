@@ -1,4 +1,4 @@
-// The views of the monitor; see docs/reference/views.md.
+// The views of the monitor; see docs/reference/metrics.md.
 
 package import Inspection
 internal import Logging

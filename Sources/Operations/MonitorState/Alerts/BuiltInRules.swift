@@ -1,5 +1,5 @@
 extension AlertRule {
-    /// They apply without a file. docs/deploy/alerts.md lists them.
+    /// They apply without a file. docs/deploy/monitoring.md lists them.
     package static let builtIn: [AlertRule] = [
         AlertRule(
             name: "worker_lost", metric: "isthmus_worker_lost", condition: .init(.value, above: 0),

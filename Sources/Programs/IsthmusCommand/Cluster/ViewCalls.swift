@@ -7,7 +7,7 @@ internal import PlainControl
 internal import SwiftProtobuf
 
 extension ClusterCalls {
-    /// Asks for one of the views in docs/reference/views.md.
+    /// Asks for one of the views in docs/reference/metrics.md.
     func view<Report: Decodable>(
         _ name: String, _ arguments: [String: String] = [:], as type: Report.Type
     ) async throws -> Report {

@@ -2,7 +2,7 @@ internal import Inspection
 internal import SchedulerServer
 internal import Wire
 
-/// The views of jobs and schedules; see docs/reference/views.md. None of them has arguments or values.
+/// The views of jobs and schedules; see docs/reference/metrics.md. None of them has arguments or values.
 enum JobViews {
     /// The page asks every second.
     private static let outputBytesMax = 64 << 10

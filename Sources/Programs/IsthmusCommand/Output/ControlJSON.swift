@@ -1,4 +1,4 @@
-// The messages of the control API as `--json` prints them; see docs/reference/views.md. Protobuf's own JSON
+// The messages of the control API as `--json` prints them; see docs/reference/metrics.md. Protobuf's own JSON
 // would leave out zeros and empty texts, and spell the states differently.
 
 internal import ControlAPI

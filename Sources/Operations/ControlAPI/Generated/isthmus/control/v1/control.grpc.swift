@@ -337,7 +337,7 @@ extension Isthmus_Control_V1_Control {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/metrics.md).
         ///
         /// - Parameters:
         ///   - request: A streaming request of `Isthmus_Control_V1_InspectRequest` messages.
@@ -523,7 +523,7 @@ extension Isthmus_Control_V1_Control {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/metrics.md).
         ///
         /// - Parameters:
         ///   - request: A request containing a single `Isthmus_Control_V1_InspectRequest` message.
@@ -708,7 +708,7 @@ extension Isthmus_Control_V1_Control {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/metrics.md).
         ///
         /// - Parameters:
         ///   - request: A `Isthmus_Control_V1_InspectRequest` message.
@@ -1270,7 +1270,7 @@ extension Isthmus_Control_V1_Control {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/metrics.md).
         ///
         /// - Parameters:
         ///   - request: A request containing a single `Isthmus_Control_V1_InspectRequest` message.
@@ -1595,7 +1595,7 @@ extension Isthmus_Control_V1_Control {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+        /// > One of the views that the dashboard shows, or one of its actions (docs/reference/metrics.md).
         ///
         /// - Parameters:
         ///   - request: A request containing a single `Isthmus_Control_V1_InspectRequest` message.
@@ -1864,7 +1864,7 @@ extension Isthmus_Control_V1_Control.ClientProtocol {
     ///
     /// > Source IDL Documentation:
     /// >
-    /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+    /// > One of the views that the dashboard shows, or one of its actions (docs/reference/metrics.md).
     ///
     /// - Parameters:
     ///   - request: A request containing a single `Isthmus_Control_V1_InspectRequest` message.
@@ -2159,7 +2159,7 @@ extension Isthmus_Control_V1_Control.ClientProtocol {
     ///
     /// > Source IDL Documentation:
     /// >
-    /// > One of the views that the dashboard shows, or one of its actions (docs/reference/views.md).
+    /// > One of the views that the dashboard shows, or one of its actions (docs/reference/metrics.md).
     ///
     /// - Parameters:
     ///   - message: request message to send.
