@@ -32,15 +32,18 @@ extension ClientProvider {
 
     /// Hands a call to the cluster, which runs it without this client; see `Client.enqueue`.
     ///
-    /// - Parameter retries: takes the place of `options.retries`.
+    /// - Parameters:
+    ///   - retries: takes the place of `options.retries`.
+    ///   - job: when the job runs, and its key and limits.
     @discardableResult
     nonisolated(nonsending) public func enqueue<Value>(
-        _ call: TaskCall<Value>, retries: TaskOptions.Retries? = nil, options: TaskOptions = TaskOptions()
+        _ call: TaskCall<Value>, retries: TaskOptions.Retries? = nil, job: JobOptions = JobOptions(),
+        options: TaskOptions = TaskOptions()
     ) async throws -> TypedJob<Value> {
         var options = options
         options.retries = retries ?? options.retries
         let enqueued = try await client.enqueue(
-            call.function, call.arguments, keywords: call.arguments.keywords, options: options)
+            call.function, call.arguments, keywords: call.arguments.keywords, job: job, options: options)
         return TypedJob(clusterJob: enqueued)
     }
 

@@ -68,6 +68,15 @@ extension IsthmusService {
         }
     }
 
+    @Test func `A job has a delay and a key`() async throws {
+        let rules = JobOptions(delay: .seconds(3600), key: "invoice-8")
+        let job = try await python.enqueue(Depot.invoice(order: 8), retries: 1, job: rules)
+        #expect(try await python.enqueue(Depot.invoice(order: 9), job: rules).id == job.id)
+        #expect(try await job.status().state == .scheduled)
+        _ = try await job.clusterJob.runNow()
+        #expect(try await job.result().order == 8)
+    }
+
     @Test func `A job takes no task, because it outlives the client`() async throws {
         let task = try await python.submit(Depot.invoice(order: 2))
         let error = await #expect(throws: IsthmusError.self) {
