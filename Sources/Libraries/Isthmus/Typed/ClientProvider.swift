@@ -34,7 +34,7 @@ extension ClientProvider {
     ///
     /// - Parameters:
     ///   - retries: takes the place of `options.retries`.
-    ///   - job: its delay, key, rate and limit.
+    ///   - job: when the job runs, and its key and limits.
     @discardableResult
     nonisolated(nonsending) public func enqueue<Value>(
         _ call: TaskCall<Value>, retries: TaskOptions.Retries? = nil, job: JobOptions = JobOptions(),
