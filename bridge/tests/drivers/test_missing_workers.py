@@ -30,7 +30,8 @@ def test_a_driver_goes_on_while_the_engine_has_no_worker(engine, client, monkeyp
         engine.kill(engine.worker)
         try:
             eventually(lambda: len(own.nodes()) == 1, "only the driver worker is left", 2 * SECONDS)
-            assert driver.ask(int).result(SECONDS) == 0
+            # Unlike a direct call, one that waits for a value passes the scheduler.
+            assert driver.ask(driver.ask(lambda: int)).result(SECONDS) == 0
         finally:
             engine.start_again(engine.worker)
     eventually(lambda: not client.submit(abs, -1).exception(SECONDS), "the engine is back", SECONDS)

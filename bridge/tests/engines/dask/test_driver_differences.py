@@ -21,6 +21,7 @@ for target in (numpy.zeros((2, 2)), scipy.sparse.lil_array((2, 2))):
     with dask.config.set(scheduler="threads"):
         da.store(da.ones((2, 2), chunks=1), target)
     print(target.sum())
+print(da.store(da.ones(2, chunks=1), numpy.zeros(2), return_stored=True).sum().compute())
 """
 
 
@@ -34,8 +35,10 @@ def test_a_program_without_a_client_is_told_once_and_loses_no_store(driving):
     done = driving.submit(isthmus.command("python", "-c", WITHOUT_CLIENT, text=True)).result()
     assert done.stdout.splitlines() == [
         *("dask.array.store cannot fill an array", "4.0"),
-        *("dask.array.store cannot fill this lil_array, which keeps what is written", "4.0"),
+        *("dask.array.store cannot fill this lil_array", "4.0"),
+        "2.0",
     ]
+    assert "Only the array that it returns has the values" in done.stderr
     assert done.stderr.count("isthmus: this driver has made no Client") == 1
     assert "DASK_SCHEDULER=threads" in done.stderr
 

@@ -10,6 +10,7 @@ import hashlib
 import io
 import pickle
 import types
+import warnings
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
@@ -36,10 +37,12 @@ def store(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
             'of it. Store into a folder or at a URL, or use scheduler="threads"'
         )
     is_file = is_mapped(target) or type(target).__module__.startswith(("xarray.backends.", "zarr."))
-    if is_file or kwargs.get("return_stored"):
+    if is_file:
         return function(*args, **kwargs)
+    is_returned = bool(kwargs.get("return_stored"))
     if isinstance(target, import_module("numpy").ndarray):
-        raise _lost("an array")
+        _report("an array", is_returned=is_returned)
+        return function(*args, **kwargs)
     before, whole_before, written_before = _Copy(target), _digest(target), _written_bytes()
     result = function(*args, **kwargs)
     has_written = _written_bytes() > written_before
@@ -60,7 +63,7 @@ def store(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
             has_left = False
             has_left = read(before.load()) == own
     if not has_left:
-        raise _lost(f"this {type(target).__name__}, which keeps what is written")
+        _report(f"this {type(target).__name__}", is_returned=is_returned)
     return result
 
 
@@ -74,11 +77,15 @@ def is_mapped(value: Any) -> bool:
     return False
 
 
-def _lost(what: str) -> ValueError:
-    return ValueError(
+def _report(what: str, *, is_returned: bool) -> None:
+    """With `return_stored`, the program may only want the result, which is right."""
+    words = (
         f"dask.array.store cannot fill {what} in the memory of your program, because each task gets a copy "
         'of it. Write target[...] = source.compute(), store into a file, or pass scheduler="threads"'
     )
+    if not is_returned:
+        raise ValueError(words)
+    warnings.warn(f"{words}. Only the array that it returns has the values", RuntimeWarning, stacklevel=1)
 
 
 def _is_of_one_process(place: object) -> bool:
