@@ -28,6 +28,22 @@ import Testing
         await client.close()
     }
 
+    @Test func `Each client of a backend has its own variables in the modules that its tasks import`()
+        async throws
+    {
+        let cluster = try await Build.makeEmbedded(slots: 1, backends: ["futures?slots=1"])
+        let onPool = TaskOptions(placement: .init(backend: "futures", fallback: false))
+        // `tempfile` reads the variable once, and keeps its value.
+        let folder = TaskFunction.python("tempfile:gettempdir")
+        for path in ["/var/tmp", "/dev/shm", "/var/tmp"] {
+            let client = try await Client(connecting: cluster.address, environment: ["TMPDIR": path])
+            let found = try await client.submit(folder, as: String.self, options: onPool).value
+            #expect(found == path)
+            await client.close()
+        }
+        await cluster.close()
+    }
+
     @Test func `A task that never started has no backend`() async throws {
         let client = try await SharedCluster.client
         let options = TaskOptions(resources: .init(others: ["telescope": 1]))
