@@ -12,7 +12,7 @@ struct ListJobs: AsyncParsableCommand {
     @OptionGroup var filter: JobFilterOptions
     @Flag(
         help:
-            "Count all failed jobs by function and error. Of the numbers in errors, only an HTTP status makes a difference."
+            "Count all failed jobs by function and error. Numbers are ignored, except for an HTTP status."
     )
     var byError = false
     @Flag(help: "Show their arguments too. This needs a client's access, and a worker for pickled ones.")
