@@ -56,8 +56,7 @@ def test_metrics_count_the_jobs_of_all_functions(cluster):
 def test_the_page_on_security_names_each_action_of_the_dashboard(cluster):
     actions = json.loads(Dashboard.start(cluster).text("/api"))["actions"]
     section = (ROOT / "docs/deploy/security.md").read_text().split("## Dashboard tokens")[1].split("\n## ")[0]
-    named = [line.split("`")[1] for line in section.splitlines() if line.startswith("| `")]
-    assert sorted(named) == sorted(actions)
+    assert sorted(section.split("`")[1::2]) == sorted(actions)
 
 
 def test_commands_and_views_name_a_full_disk(cluster, tmp_path):
