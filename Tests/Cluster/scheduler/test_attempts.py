@@ -9,6 +9,7 @@ import sys
 import textwrap
 import threading
 import time
+import warnings
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -166,10 +167,43 @@ def test_retry_on_names_the_error_that_the_caller_gets(
 def test_retry_on_says_what_it_cannot_match(client: isthmus.Client) -> None:
     with pytest.warns(RuntimeWarning, match="DeadlineExceeded, but a task that ends in this way is not"):
         client.options(retries=1, retry_on=(OSError, isthmus.DeadlineExceeded))
-    with pytest.warns(RuntimeWarning, match="retry_on but no retries"):
-        client.enqueue(abs, 1, retry_on=OSError)
     with pytest.raises(TypeError, match="classes or their names"):
         client.options(retries=1, retry_on="OSError, KeyError")
+
+
+def test_retry_on_without_retries_warns(client: isthmus.Client) -> None:
+    view = client.options(retry_on=OSError)
+    for call in (
+        lambda: client.enqueue(abs, 1, retry_on=OSError).result(30),
+        lambda: view.submit(abs, 1).result(30),
+        lambda: client.submit(isthmus.task(retry_on=OSError)(lambda: 1)).result(30),
+        lambda: list(view.map(abs, [1])),
+        lambda: client.actor(list).options(retry_on=OSError).copy().result(30),
+        lambda: list(view.stream(lambda: (yield 1))),
+    ):
+        with pytest.warns(RuntimeWarning, match="retry_on but no retries"):
+            call()
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", RuntimeWarning)
+        assert view.options(retries=1).submit(abs, -1).result(30) == 1
+        assert view.submit(isthmus.task(retries=1)(lambda: 1)).result(30) == 1
+
+
+@pytest.mark.parametrize("failure", ["exception", "large exception", "timeout"])
+def test_an_error_says_that_retry_on_does_not_name_it(client: isthmus.Client, failure: str) -> None:
+    def fail() -> None:
+        time.sleep(600 if failure == "timeout" else 0)
+        raise ValueError("x" * (300_000 if failure == "large exception" else 1))
+
+    why = "not retried, because retry_on names only ValueEror, TaskTimout"
+    timeout = 0.1 if failure == "timeout" else None
+    options: Any = {"retries": 1, "retry_on": ("ValueEror", "TaskTimout"), "timeout": timeout}
+    job = client.enqueue(fail, **options)
+    for handle in (client.options(**options).submit(fail), job):
+        with pytest.raises(isthmus.TaskTimeout if timeout else ValueError) as caught:
+            handle.result(30)
+        assert why in f"{caught.value} {caught.value.__cause__}"
+    assert why in job.status().error
 
 
 def test_retry_on_accepts_classes_of_the_main_module(shared: Cluster, tmp_path: Path) -> None:

@@ -230,7 +230,21 @@ class TaskOptions:
     @property
     def is_plain(self) -> bool:
         """Whether `submit` has nothing to do for these options but to send their number."""
-        return self.time_limits is None and not (self.cache or self.cache_ttl or self.cache_refresh)
+        has_cache_option = self.cache or self.cache_ttl or self.cache_refresh
+        return self.time_limits is None and not has_cache_option and not self._lacks_retries
+
+    @property
+    def _lacks_retries(self) -> bool:
+        return bool(self.retry_on) and self.retries is None
+
+    def warn_if_never_retried(self) -> None:
+        """For final options. Other task queues retry by default, so their users give only the exceptions."""
+        if self._lacks_retries:
+            warnings.warn(
+                "the options have retry_on but no retries, so nothing is retried: pass retries too",
+                RuntimeWarning,
+                stacklevel=3,
+            )
 
     def uses_cache(self) -> bool:
         """Whether a call with these options, which are final, is cached."""

@@ -48,7 +48,7 @@ extension IsthmusError: LocalizedError {
 extension PythonException: CustomStringConvertible {
     /// The task, class and message, then the traceback.
     public var description: String {
-        let head = "\(task) raised \(name)"
+        let head = "\(task) raised \(name)\(task.whyNotRetried)"
         return frames.isEmpty ? head : "\(head)\n\(frames)"
     }
 
@@ -72,8 +72,8 @@ extension SwiftFailure: CustomStringConvertible {
     public var description: String {
         // Swift describes most errors with their type, as in `Oops(code: 7)`. The type is not repeated
         // then.
-        message.isEmpty || message.hasPrefix(type)
-            ? "\(task) threw \(message.isEmpty ? type : message)" : "\(task) threw \(type): \(message)"
+        let error = message.isEmpty ? type : message.hasPrefix(type) ? message : "\(type): \(message)"
+        return "\(task) threw \(error)\(task.whyNotRetried)"
     }
 }
 
@@ -84,6 +84,11 @@ extension TaskFailure: CustomStringConvertible {
         // A call that has ended in its pool was never a task.
         if task.isEmpty { return "a call of \(function)" }
         return "task \(task)\(function.isEmpty ? "" : " (\(function))")\(place)"
+    }
+
+    /// The scheduler ends the detail with this clause. The rest of an exception's detail repeats its message.
+    fileprivate var whyNotRetried: String {
+        detail.firstRange(of: "not retried, because").map { "; \(detail[$0.lowerBound...])" } ?? ""
     }
 
     /// Describes how the task ended, with the known details and the last output.

@@ -116,7 +116,11 @@ extension TaskOptions.Retries {
 
     /// It is no error, because the function may pass on such a failure of a task that it has submitted.
     var warning: String? {
-        only.first { name in
+        if count == 0, !only.isEmpty {
+            return
+                "retries.only names errors, but retries.count is 0, so nothing is retried: set the count too"
+        }
+        return only.first { name in
             let parts = name.split(separator: ".")
             let isOwn = parts.count == 1 || parts.first == "isthmus" || parts.first == "IsthmusError"
             return isOwn && Self.finalFailures.contains(parts.last ?? "")

@@ -130,9 +130,11 @@ final class AttemptEnds: Part {
             argumentBytes: tasks.holds(task) ? Int(tasks[task].submissionBytes) : 0,
             lacksMemory: head.reason == .memoryLimit
                 && StoredRecord(record, of: frame).outcomeCode() == .noMemoryForArguments)
+        var outcome = StoredRecord(record, of: frame)
+        if isNamed == false { outcome = explainingRetryOn(outcome, of: task) }
         let ended = EndedAttempt(
-            report: report, head: head, outcome: StoredRecord(record, of: frame), hasOutput: hasOutput,
-            isInside: worker == nil)
+            report: report, head: isNamed == false ? outcome.head() : head, outcome: outcome,
+            hasOutput: hasOutput, isInside: worker == nil)
         if let stored, let holder { finish(ended, stored: stored, at: holder) } else { finish(ended) }
         return (head.attempt.task, true)
     }
@@ -386,6 +388,25 @@ final class AttemptEnds: Part {
         let summary = StoredRecord(record, of: frame).exceptionSummary()
         return ErrorClasses.match(
             options.retryOn, head, summary: summary, kind: functions[entry.function].kind)
+    }
+
+    /// The outcome, with a detail that says that `retry_on` has ruled out a retry. Nobody can check its names
+    /// earlier, so this is where a misspelt one shows.
+    @inline(never) private func explainingRetryOn(_ outcome: StoredRecord, of task: TaskHandle)
+        -> StoredRecord
+    {
+        let entry = tasks[task]
+        let head = outcome.head()
+        guard let options = peers.client(entry.client)?.options.usable(entry.options), options.retries > 0,
+            let why = ErrorClasses.mismatch(
+                options.retryOn, head, summary: outcome.exceptionSummary(),
+                kind: functions[entry.function].kind)
+        else { return outcome }
+        var detail = outcome.detail()
+        if detail.isEmpty, head.reason == .executionTimeout {
+            detail = ledger.causes.describe(of: entry, head.status, head.reason)
+        }
+        return outcome.withDetail(detail.isEmpty ? why : "\(detail); \(why)")
     }
 
     /// What the task requires from now on, if its executor blames its own environment and another worker

@@ -52,6 +52,21 @@ struct ErrorClasses {
         return wanted.contains(where: ErrorClasses(head, summary: summary, kind: kind).includes)
     }
 
+    /// What to tell the user of an error that `wanted` does not include; nil if no name could include it.
+    static func mismatch(_ wanted: [String], _ head: OutcomeHead, summary: NeutralValue?, kind: ExecutorKind)
+        -> String?
+    {
+        let classes = ErrorClasses(head, summary: summary, kind: kind)
+        guard summary?["snooze_us"] == nil, !classes.names.isEmpty else { return nil }
+        let all = wanted.joined(separator: ", ")
+        let listed = all.count > listedCharactersMax ? "\(all.prefix(listedCharactersMax))..." : all
+        let hint = classes.swiftType.map { " (to retry a Swift error, name its type, \($0), not a case)" }
+        return "not retried, because retry_on names only \(listed)\(hint ?? "")"
+    }
+
+    /// With the exception's message, the list must fit into the 1,000 characters of a job's error.
+    private static let listedCharactersMax = 250
+
     /// Whether `wanted` names one of the classes. It may leave out the end of the module, or all of it, since
     /// packages export their classes: `json.JSONDecodeError` is `json.decoder.JSONDecodeError`.
     private func includes(_ wanted: String) -> Bool {

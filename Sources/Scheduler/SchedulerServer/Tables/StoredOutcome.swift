@@ -111,6 +111,21 @@ extension StoredRecord {
         let own = (0..<Int(attachments)).map { frame.share(part: 1 + Int(firstAttachment) + $0) }
         return StoredRecord((writer.take(), own), frame.header)
     }
+
+    /// A copy of an outcome with another detail.
+    func withDetail(_ detail: String) -> StoredRecord {
+        var head = head()
+        let parts = head.detail.upperBound..<body.upperBound
+        head.detailCount = detail.utf8.count
+        var writer = ByteWriter()
+        frame.withBytes(of: 0) { writer.raw($0.extracting(whole.lowerBound..<body.lowerBound)) }
+        writer.outcomeHead(head)
+        writer.text(detail)
+        frame.withBytes(of: 0) { writer.raw($0.extracting(parts)) }
+        writer.endRecord(Record.headerBytes)
+        let own = (0..<Int(attachments)).map { frame.share(part: 1 + Int(firstAttachment) + $0) }
+        return StoredRecord((writer.take(), own), frame.header)
+    }
 }
 
 extension Record {

@@ -1,8 +1,9 @@
 import Foundation
-import Isthmus
 import TestSupport
 import TestTraits
 import Testing
+
+@testable import Isthmus
 
 /// A job that waits holds no task, and keeps its time, its key and its place through restarts.
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct WaitingJobTests {
@@ -91,5 +92,26 @@ import Testing
         let options = TaskOptions(retries: .init(1, only: [name]))
         let task = try await client.submit(.swift("throws"), "no", as: Int.self, options: options)
         #expect(try await task.outcome.attempt == attempts)
+    }
+
+    @Test func `An error says that its name was not among those to retry`() async throws {
+        let client = try await SharedCluster.client
+        let options = TaskOptions(retries: .init(1, only: ["Oops.busy", "ValueEror"]))
+        let why = "not retried, because retry_on names only Oops.busy, ValueEror"
+        let hint = " (to retry a Swift error, name its type, Oops, not a case)"
+        for (function, words) in [(TaskFunction.swift("throws"), why + hint), (.python("builtins:int"), why)]
+        {
+            let task = try await client.submit(function, "no", as: Int.self, options: options)
+            #expect(try await task.outcome.error?.description.contains(words) == true)
+            let job = try await client.enqueue(function, "no", options: options)
+            let error = await #expect(throws: IsthmusError.self) { try await job.result(as: Int.self) }
+            #expect(error?.description.contains(words) == true)
+            #expect(try await "\(job.status())".contains(words))
+        }
+    }
+
+    @Test func `Errors to retry without a count give a warning`() {
+        #expect(TaskOptions.Retries(0, only: ["OSError"]).warning?.contains("retries.count is 0") == true)
+        #expect(TaskOptions.Retries(1, only: ["OSError"]).warning == nil)
     }
 }

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 import logging
-import warnings
 import weakref
 from collections.abc import Callable
 from dataclasses import replace
@@ -79,7 +78,7 @@ def describe(
         options = tie.options
     if options.cache:
         raise TypeError(f"{asked}() drops the values of its tasks, so it cannot cache them: pass cache=False")
-    _warn_of_retry_on(options, asked, name)
+    options.warn_if_never_retried()
     options = _sharing(function, options, unfinished_max)
     size = sum(map(len, parts))
     if size > limits.MESSAGE_BYTES_MAX:
@@ -103,16 +102,6 @@ def describe(
             arguments["code"] = True
             payloads.append(records.payload(wire.PICKLE, code))
     return arguments, b"".join(payloads)
-
-
-def _warn_of_retry_on(options: TaskOptions, asked: str, name: str) -> None:
-    """Other job queues retry by default, so their users give only the exceptions."""
-    if options.retry_on and options.retries is None:
-        warnings.warn(
-            f"{asked}() has retry_on but no retries, so {name} is never retried: pass retries too",
-            RuntimeWarning,
-            stacklevel=1,
-        )
 
 
 def warn_of_initializer(client: Owner, asked: str, job: dict[str, object]) -> None:

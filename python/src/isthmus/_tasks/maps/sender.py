@@ -67,6 +67,7 @@ class Sender:
 
             self._context = pinned()
         name = function_name(function)
+        options.warn_if_never_retried()
         if options.uses_cache() and type(function) is not SwiftFunction:
             function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
         if not isinstance(function, SwiftFunction):
