@@ -101,6 +101,24 @@ def test_each_process_has_the_packages_of_its_release(client, installations, one
     assert client(one, "both").run("origins", other, one) == [own, others, own]
 
 
+def test_a_pool_warns_that_an_old_worker_starts_actors_with_the_latest_files(
+    client, tmp_path, caplog
+) -> None:
+    module = tmp_path / "mixed_net.py"
+    module.write_text("VERSION = 1")
+
+    with (
+        isthmus.Client(client("new", "old").cluster.address, py_modules=[module]) as own,
+        own.actor_pool(list, size=1) as pool,
+    ):
+        pool.ready(DEADLINE_SECONDS)
+        assert "other code" not in caplog.text
+        module.write_text("VERSION = 22")
+        own.restart_executors()
+        pool.resize(2)
+        eventually(lambda: "may have other code than its pool" in caplog.text, "the pool warns")
+
+
 @pytest.mark.parametrize("step", LIBRARIES + STEPS)
 @both_ways
 def test_a_client_with_a_cluster_of_the_other_release(client, one: str, other: str, step: str) -> None:

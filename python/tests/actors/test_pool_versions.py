@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import importlib
 import json
 import logging
@@ -18,7 +19,7 @@ from subprocess import PIPE
 import numpy as np
 import pytest
 from kit.cluster import DEADLINE_SECONDS as WAIT
-from kit.cluster import eventually
+from kit.cluster import eventually, temporary_cluster
 from pool_classes import Model
 
 import isthmus
@@ -84,7 +85,53 @@ def test_actors_get_nothing_that_tasks_have_imported_or_cached(net, tmp_path, ca
         eventually(lambda: "has started with another net than" in caplog.text, "the pool warns")
 
 
-def test_a_version_keeps_its_files_when_the_client_sends_others(net, tmp_path):
+def test_the_pool_of_a_detached_client_warns_of_edited_files_without_a_probe(net, tmp_path, caplog):
+    with isthmus.Client(slots=1) as own:
+        with own.detached("edited") as detached:
+            pool = detached.actor_pool(net.Net, str(tmp_path / "weights"), size=1, restarts=1)
+            process = pool.submit("about").result(WAIT)[-1]
+            (tmp_path / "net.py").write_text(NET.format(22))
+            os.kill(process, signal.SIGKILL)
+            eventually(lambda: "may have started with another net than" in caplog.text, "the pool warns")
+        assert len(own.attach("edited")) == 2
+        own.forget("edited")
+
+
+def test_only_the_actor_with_the_edited_file_is_reported_and_only_once(net, tmp_path, caplog):
+    with isthmus.Client(slots=1) as own, own.actor_pool(net.Net, str(tmp_path / "weights"), size=1) as pool:
+        pool.ready(WAIT)
+        (tmp_path / "net.py").write_text(NET.format(22))
+        pool.resize(2)
+        for _ in range(2):
+            pool.ready(WAIT)
+        added = repr(pool.actors[1])
+    assert [f"{record.args[0]}>" in added for record in caplog.records] == [True]
+
+
+def test_a_pool_is_unhealthy_without_its_scheduler_and_keeps_its_version_through_a_restart(net, tmp_path):
+    def is_healthy():
+        with contextlib.suppress(isthmus.TaskRefused):
+            return pool.check_health() is None
+
+    path, state = str(tmp_path / "weights"), ("--state", str(tmp_path / "state"))
+    with temporary_cluster() as cluster:
+        cluster.scheduler(*state)
+        cluster.worker()
+        with (
+            cluster.client(py_modules=[tmp_path / "net.py"]) as own,
+            own.actor_pool(net.Net, path, size=1, restarts=1, serving=Serving()) as pool,
+        ):
+            pool.ready(WAIT)
+            (tmp_path / "net.py").write_text(NET.format(22))
+            own.restart_executors()
+            cluster.kill("scheduler")
+            eventually(lambda: not is_healthy(), "the health check fails")
+            cluster.scheduler(*state, name="second")
+            eventually(is_healthy, "it passes again")
+            assert restart(own, pool) == (1, "old")
+
+
+def test_a_version_keeps_its_files_when_the_client_sends_others(net, tmp_path, caplog):
     path = str(tmp_path / "weights")
     with (
         isthmus.Client(slots=2, py_modules=[tmp_path / "net.py"]) as own,
@@ -99,6 +146,7 @@ def test_a_version_keeps_its_files_when_the_client_sends_others(net, tmp_path):
         assert answers(pool) == {(1, "old")}
         pool.replace(net.Net, path)
         assert answers(pool) == {(22, "old")}
+    assert "other code" not in caplog.text
 
 
 def test_resize_adds_actors_of_the_same_version_after_the_program_has_changed_its_values(client, caplog):
@@ -185,6 +233,54 @@ def test_clients_share_the_actors_of_a_pool_with_a_name(client):
     assert shared.submit("inverse", 4).result(WAIT) == 0.25
     shared.kill()
     assert not client.actors()
+
+
+NAMED = """
+import collections, datetime, decimal, logging, re, sys
+import isthmus, numpy
+from sklearn.linear_model import LogisticRegression
+
+class Settings:
+    def __init__(self, limit):
+        self._limit, self.itself, self._cache = limit, self, id(self)
+    def __getstate__(self):
+        return {"_limit": self._limit, "itself": self}
+
+def arguments(n):
+    return [
+        Settings(1), {"a", "b", "c", str(n)}, decimal.Decimal(n), datetime.date(2020, 1, n),
+        re.compile("a" * n), lambda: n, numpy.zeros((n, 2 // n)), numpy.array([str(n)], object),
+        collections.deque([n]), logging.getLogger(str(n)), LogisticRegression().fit([[0], [n]], [0, 1]),
+    ]
+
+with isthmus.Client(sys.argv[1]) as client:
+    def make(values):
+        return client.actor_pool(list, values, size=1, serving=isthmus.Serving(name=sys.argv[2]))
+    make(arguments(1)).ready()
+    for place, other in list(enumerate(arguments(2)))[1:]:
+        values = arguments(1)
+        values[place] = other
+        try:
+            make(values)
+        except isthmus.ActorExists:
+            continue
+        sys.exit(f"shared with another {other!r}")
+    print("now another private attribute", file=sys.stderr)
+    make([Settings(2), *arguments(1)[1:]])
+"""
+
+
+def test_a_pool_with_a_name_refuses_other_arguments_and_warns_of_other_private_attributes(client):
+    name = f"models-{uuid.uuid4()}"
+    for seed in "12":
+        command = [sys.executable, "-c", NAMED, client.address, name]
+        variables = os.environ | {"PYTHONHASHSEED": seed}
+        done = subprocess.run(command, env=variables, timeout=WAIT, stderr=PIPE, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        before, _, after = done.stderr.partition("now another private attribute")
+        assert "differ" not in before
+        assert "private attributes differ" in after
+    client.get_actor(f"{name}-0").kill()
 
 
 def test_an_embedded_cluster_that_ends_does_not_report_its_actors_as_lost(tmp_path):

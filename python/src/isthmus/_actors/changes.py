@@ -64,7 +64,7 @@ class Membership:
         member.needed_methods = tuple(self.serving.batching) if self.serving else ()
         if version is not None:
             member.modules = version.modules
-        health.Watch(self, front, member)
+        health.Watch(self, front, member, version.origin() if version else None)
 
     def current(self) -> Front:
         """The queue for new calls. A forked child has one of its own, and so has a renewed session."""

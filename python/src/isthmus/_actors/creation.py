@@ -182,7 +182,7 @@ class Recipe:
                     f"an actor named {name!r} exists already ({found.about.type} {found.id}): get it with "
                     "get_actor or get_if_exists=True, kill it, or choose another name"
                 )
-            elif self._about.version not in ("", found.about.version):
+            elif self._about.version.partition("/")[0] not in ("", found.about.version.partition("/")[0]):
                 raise ActorExists(
                     f"the actor {name!r} has another class, other arguments or other code than this pool: "
                     "put your release into the pool's name, or kill the old actors first"
@@ -196,6 +196,15 @@ class Recipe:
                         name,
                         found.about.type,
                         self._about.type,
+                    )
+                elif self._about.version not in ("", found.about.version):
+                    # No error, since they may be caches, or an `id()` as in scikit-learn's vectorizers.
+                    logging.getLogger("isthmus").warning(
+                        "the actor %r was made with arguments whose private attributes differ from those "
+                        "given here, and keeps its own: if they are settings, choose another name for the "
+                        "pool; if they are caches, leave them out in __getstate__ or load the object in the "
+                        "constructor",
+                        name,
                     )
                 return found.with_options(self._changes)
 

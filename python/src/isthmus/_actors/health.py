@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from .._protocol.service_records import call_body
 from .._services.call import Call
 from .._services.handle import calls_of, packed
+from .._tasks.shipping.shipment import of_engine
 from ..errors import ExecutorCrashed, ServiceError
 from . import limits
 from .queueing.core import ENDED, READY, UNKNOWN
@@ -25,8 +26,17 @@ if TYPE_CHECKING:
     from .._session.ledger import Ledger
     from .._session.threads.engine import Engine
     from .queueing.members import Replica
+    from .version import Origin
 
 _log: Final = logging.getLogger("isthmus")
+_OF_EARLIER_RELEASE: Final = (
+    "the actor %s may have other code than its pool, because a scheduler or worker before 0.5.0 starts each "
+    "actor with the files that the client has sent last: upgrade the cluster, or call replace"
+)
+_EDITED: Final = (
+    "the actor %s %s started with another %s than the earlier actors of its pool, because files were edited "
+    "that the client does not ship: list them in py_modules, or call replace"
+)
 
 
 class Membership(Protocol):
@@ -41,6 +51,7 @@ class Front(Protocol):
     """What it needs of `queueing.front.Front`."""
 
     lock: Any
+    engine: Engine
     ledger: Ledger
 
     def step(self) -> None:
@@ -50,7 +61,8 @@ class Front(Protocol):
 class Watch:
     """Follows an actor until it has ended. That keeps neither the pool nor its client alive."""
 
-    def __init__(self, membership: Membership, front: Front, member: Replica) -> None:
+    def __init__(self, membership: Membership, front: Front, member: Replica, origin: Origin | None) -> None:
+        self._origin = origin
         self._references = weakref.ref(membership), weakref.ref(front), weakref.ref(member)
         self._calls = calls_of(membership.client, SERVICE)
         self._id = member.target.id
@@ -78,6 +90,7 @@ class Watch:
             return
         row, before, was_failing = call.result(), member.row, keeps_failing(member)
         has_restarted = row is not None and row["restarts"] > before.get("restarts", 0)
+        self._check_code(front, member, row, has_restarted)
         if row is None or has_restarted or (_is_running(before) and not _is_running(row)):
             _doubt(front, member)
         if row is None:
@@ -100,6 +113,19 @@ class Watch:
             timer.start()
         else:
             self._ask("watch", state=row["state"], restarts=row["restarts"])
+
+    def _check_code(self, front: Front, member: Replica, row: object, has_restarted: bool) -> None:
+        """Warn if the new process of an actor may have other code than its version, and no probe tells."""
+        if self._origin is None or row is None or (member.row and not has_restarted):
+            return
+        shipment = of_engine[front.engine]
+        is_behind = self._origin.is_behind(shipment)
+        member.is_behind_client = is_behind and not self._must_poll
+        if is_behind and self._must_poll:
+            _log.warning(_OF_EARLIER_RELEASE, self._id)
+        # The probes of a detached client would be tasks of its batch, so it looks at its own files.
+        if has_restarted and front.ledger.detached and (edited := self._origin.edited_modules(shipment)):
+            _log.warning(_EDITED, self._id, "may have", ", ".join(edited))
 
 
 def _doubt(front: Front, member: Replica) -> None:
@@ -160,19 +186,21 @@ def take_answer(member: Replica, answer: object, engine: Engine) -> bool:
     """Read the value of a probe. Returns false if the member must get no calls."""
     # The next restart follows its death, and no failure of its constructor.
     member.failed_starts = -1
+    was_behind = member.is_behind_client
+    member.is_behind_client = False
     if not isinstance(answer, dict):
         # An executor of an earlier release says nothing.
+        if was_behind:
+            engine.later(partial(_log.warning, _OF_EARLIER_RELEASE, member.target.id))
         return True
     if "missing" in answer:
         member.refusal = AttributeError(f"batching names an unknown method: {answer['missing']}")
         return False
     modules = answer.get("modules", {})
-    edited = [name for name, checksum in modules.items() if member.modules.get(name, checksum) != checksum]
-    member.modules.update(modules)
-    if edited:
-        words = (
-            "the actor %s has started with another %s than the earlier actors of its pool, because files "
-            "were edited that the client does not ship: list them in py_modules, or call replace"
-        )
-        engine.later(partial(_log.warning, words, member.target.id, ", ".join(edited)))
+    edited = [name for name, value in modules.items() if member.modules.setdefault(name, value) != value]
+    # A process gives the same answer to each probe.
+    is_news = modules != member.own_modules
+    member.own_modules = modules
+    if edited and is_news:
+        engine.later(partial(_log.warning, _EDITED, member.target.id, "has", ", ".join(edited)))
     return True

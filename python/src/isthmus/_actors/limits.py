@@ -63,5 +63,3 @@ POOL_FAILED_STARTS_MAX: Final = 3
 POOL_STALE_FAILURE_SECONDS: Final = 1.0
 #: Only so many waiting calls keep their arguments in shared memory, because each needs a descriptor for that.
 POOL_SEGMENTS_MAX: Final = 16
-#: How deep the arguments of a pool with a name are compared. Objects may refer to each other without end.
-POOL_COMPARED_DEPTH_MAX: Final = 12

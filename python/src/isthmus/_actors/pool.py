@@ -149,8 +149,13 @@ class ActorPool:
         return PoolStatus(len(members), ready, waiting, running, tuple(problems(members)))
 
     def check_health(self) -> None:
-        """Raise `TaskRefused` with the reasons unless an actor is ready. This does not ask the cluster."""
+        """Raise `TaskRefused` with the reasons unless an actor is ready and the scheduler is reachable.
+
+        This does not ask the cluster.
+        """
         status = self.status()
+        if self._membership.front.engine.outage.is_known:
+            raise TaskRefused("the pool has no connection to the scheduler")
         if not status.ready:
             raise TaskRefused(f"no actor of the pool is ready: {'; '.join(status.problems)}")
 

@@ -3,27 +3,56 @@
 from __future__ import annotations
 
 import contextlib
+import copyreg
 import enum
 import hashlib
 import inspect
 import os
 import pickle
-from collections.abc import Callable
+import sys
+import time
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
-from types import FunctionType, ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.tasks import actors
 
 from .._tasks.owner import engine_of
-from .._tasks.shipping.shipment import Code, of_engine
+from .._tasks.shipping.shipment import Code, Shipment, of_engine
 from .._values.pickling.packing import pack
-from . import limits
 from .creation import Recipe
 from .serving import Serving
 from .target import Target
+
+
+@dataclass(frozen=True)
+class Origin:
+    """The files of a version and when it was made. Unlike the version, it keeps no client alive."""
+
+    code: Code
+    made_at: float
+
+    def is_behind(self, shipment: Shipment) -> bool:
+        """Whether the client has sent files since these."""
+        present = shipment.code
+        if present.session != self.code.session:
+            return present.files != self.code.files
+        return bool(self.code.files) and present.restart != self.code.restart
+
+    def edited_modules(self, shipment: Shipment) -> list[str]:
+        """The modules of this process that are neither shipped nor installed, and were edited since."""
+        edited = []
+        for name, module in sys.modules.copy().items():
+            # An attribute of a lazy module would import it.
+            with contextlib.suppress(AttributeError, KeyError, TypeError, OSError):
+                path = object.__getattribute__(module, "__dict__")["__file__"]
+                is_own = name != "__main__" and "-packages/" not in path and shipment.content_of(path) is None
+                if is_own and os.stat(path).st_mtime > self.made_at:
+                    edited.append(name)
+        return edited
 
 
 @dataclass
@@ -38,6 +67,11 @@ class Version:
     code: Code
     #: The checksums of the modules that its actors have imported from files outside of installed packages.
     modules: dict[str, int] = field(default_factory=dict)
+    made_at: float = field(default_factory=time.time)
+
+    def origin(self) -> Origin | None:
+        """None for Swift actors, whose code is in their executable."""
+        return None if self.recipe.about.is_swift else Origin(self.code, self.made_at)
 
     def make(self) -> Target:
         """Start an actor."""
@@ -71,16 +105,17 @@ class Version:
                 raise actors.no_method(about.type, method, about.methods)
 
     def _digest(self) -> str:
-        """It is the same in all processes of one program."""
+        """It is the same in all processes of one program, up to the slash that private attributes follow."""
         constructor, source = self.recipe.constructor, ""
         with contextlib.suppress(OSError, TypeError):
             source = inspect.getsource(inspect.getmodule(actors.class_of(constructor) or constructor))  # type: ignore[arg-type]
         bound = [getattr(constructor, name, None) for name in ("args", "keywords")]
-        arguments = _text([self.args, self.kwargs, bound])
+        given = [self.args, self.kwargs, bound]
+        arguments = _Digests(with_private=False).of(given)
         whole = hashlib.blake2b(ascii((self.recipe.about.type, arguments, source)).encode(), digest_size=16)
         for name, (content, _) in sorted(self.code.files.items()):
             whole.update(b"%s\0%d\0%s" % (os.fsencode(name), len(content), content))
-        return whole.hexdigest()
+        return f"{whole.hexdigest()}/{_Digests(with_private=True).of(given)}"
 
 
 class _Frozen(Later):
@@ -102,22 +137,76 @@ def _frozen(client: Any, value: Any) -> Any:
     return _Frozen(partial(pickle.loads, buffers=list(map(pickle.PickleBuffer, packed.buffers))), packed.data)
 
 
-def _text(value: object, depth: int = limits.POOL_COMPARED_DEPTH_MAX) -> str:
-    """An argument by its content. Pickles differ between processes, as the order of a set does."""
-    if value is None or isinstance(value, (str, bytes, int, float, os.PathLike, enum.Enum)):
-        return repr(value)
-    if not depth or isinstance(value, (type, ModuleType, FunctionType)):
-        return getattr(value, "__name__", type(value).__name__)
-    text = partial(_text, depth=depth - 1)
-    if isinstance(value, (list, tuple)):
-        return f"[{','.join(map(text, value))}]"
-    if isinstance(value, (set, frozenset, dict)):
-        return f"{{{','.join(sorted(map(text, value.items() if isinstance(value, dict) else value)))}}}"
-    if hasattr(value, "tobytes"):
-        return hashlib.blake2b(value.tobytes()).hexdigest()
-    # Private attributes are often caches or handles, which differ between processes.
-    names = [*getattr(value, "__dict__", ()), *getattr(value, "__slots__", ())]
-    return type(value).__name__ + text({one: getattr(value, one, None) for one in names if one[0] != "_"})
+class _Digests:
+    """Arguments by their content. Pickles differ between processes, as the order of a set does."""
+
+    def __init__(self, *, with_private: bool) -> None:
+        self._with_private = with_private
+        #: By id. The values are kept, so that no other gets the same id.
+        self._known: dict[int, tuple[object, str]] = {}
+
+    def of(self, value: object) -> str:
+        """It is the same for values that reach an actor with the same content."""
+        if value is None or isinstance(value, (str, int, float, enum.Enum)):
+            return ascii(value)
+        if id(value) not in self._known:
+            # This stands for the value among its own parts.
+            self._known[id(value)] = value, type(value).__name__
+            digest = hashlib.blake2b(type(value).__name__.encode(), digest_size=16)
+            digest.update(self._content(value))
+            self._known[id(value)] = value, digest.hexdigest()
+        return self._known[id(value)][1]
+
+    def _content(self, value: Any) -> bytes:
+        if isinstance(value, (bytes, bytearray)):
+            return bytes(value)
+        if type(value) in (list, tuple):
+            return ",".join(map(self.of, value)).encode()
+        if type(value) in (set, frozenset, dict):
+            return ",".join(sorted(map(self.of, value.items() if type(value) is dict else value))).encode()
+        return self.of(_parts(value, self._with_private)).encode()
+
+
+def _parts(value: Any, with_private: bool) -> object:
+    """What pickle sends of a value."""
+    if isinstance(value, (type, ModuleType)):
+        return getattr(value, "__qualname__", value.__name__)
+    if isinstance(value, CodeType):
+        return value.co_code, value.co_consts, value.co_names
+    if isinstance(value, FunctionType):
+        if "<" not in value.__qualname__:
+            return value.__qualname__
+        cells = []
+        for cell in value.__closure__ or ():
+            with contextlib.suppress(ValueError):
+                cells.append(cell.cell_contents)
+        return value.__code__, value.__defaults__, value.__kwdefaults__, cells
+    if hasattr(type(value), "untyped_storage"):
+        # The pickle of a tensor has the address of its memory.
+        return str(value.dtype), pickle.dumps(value.tolist())
+    if isinstance(value, (set, frozenset)):
+        return frozenset(value), getattr(value, "__dict__", None)
+    try:
+        reduce = copyreg.dispatch_table.get(type(value))
+        parts = reduce(value) if reduce else value.__reduce_ex__(4)
+    except Exception:
+        # Only `submit` can send it, or nothing can.
+        return _public(getattr(value, "__dict__", None))
+    if isinstance(parts, str):
+        return parts
+    parts = [list(part) if isinstance(part, Iterator) else part for part in parts]
+    if not with_private:
+        parts[2:3] = map(_public, parts[2:3])
+    return parts
+
+
+def _public(state: object) -> object:
+    """The state of an object without its private attributes. That of one with slots is a pair."""
+    if type(state) is tuple:
+        return tuple(map(_public, state))
+    if type(state) is not dict:
+        return state
+    return {name: one for name, one in state.items() if name == "__dict__" or not str(name).startswith("_")}
 
 
 def present_code(client: Any) -> Code:

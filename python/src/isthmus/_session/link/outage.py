@@ -28,7 +28,8 @@ class Outage:
         self.later = later
         self._since: float | None = None
         self._looked = 0.0
-        self._is_known = False
+        #: Whether an outage has lasted so long that the client has warned of it.
+        self.is_known = False
 
     def expect_return(self, seconds: float = limits.RETURN_SECONDS) -> None:
         """The session may survive for so long: a restart if it is durable, or an outage of the network."""
@@ -40,8 +41,8 @@ class Outage:
         if self._since is None:
             return
         seconds, self._since = self._looked - self._since, None
-        if self._is_known:
-            self._is_known = False
+        if self.is_known:
+            self.is_known = False
             self.later(
                 partial(_logger.warning, "the scheduler at %s answers again after %.0f s", address, seconds)
             )
@@ -58,8 +59,8 @@ class Outage:
             # been reachable all the time.
             self._since += gap
         lasted = now - self._since
-        if not self._is_known and lasted >= limits.OUTAGE_WARNING_SECONDS:
-            self._is_known = True
+        if not self.is_known and lasted >= limits.OUTAGE_WARNING_SECONDS:
+            self.is_known = True
             self.later(
                 partial(
                     _logger.warning,

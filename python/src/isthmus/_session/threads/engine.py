@@ -58,7 +58,8 @@ class Engine:
         #: Whether all tasks are known to run on this machine. Others may join a cluster at a local address.
         self.shares_files = False
         self.ledger = Ledger(self._call_back, session_id)
-        self.link = Link(search, hello, self.ledger, Outage(reconnect_timeout, self.later))
+        self.outage = Outage(reconnect_timeout, self.later)
+        self.link = Link(search, hello, self.ledger, self.outage)
         if self.ledger.detached:
             # The values of a batch stay in the cluster.
             self.link.unfetched.wanted = "none"
