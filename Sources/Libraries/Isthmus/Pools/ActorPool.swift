@@ -81,8 +81,12 @@ public struct ActorPool: Sendable {
     /// What this client knows of the pool now.
     public var status: Status { dispatcher.state.withLock { $0.queue.status } }
 
-    /// Throws unless an actor is ready, with the reasons. It asks nobody, so it suits a health check.
+    /// Throws unless an actor is ready and the scheduler is reachable, with the reasons. It asks nobody, so
+    /// it suits a health check.
     public func checkHealth() throws {
+        if dispatcher.session.state.withLock({ $0.isInOutage }) {
+            throw members.refusal("The pool has no connection to the scheduler")
+        }
         let status = status
         guard status.ready == 0 else { return }
         throw members.refusal("No actor of the pool is ready: \(status.problems.joined(separator: "; "))")

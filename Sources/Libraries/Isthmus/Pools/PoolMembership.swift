@@ -16,7 +16,7 @@ final class PoolMembership: Sendable {
 
     let dispatcher: PoolDispatcher
     let options: ActorOptions
-    private let client: Client
+    let client: Client
     private let plan: PoolPlan
     private let label: PoolLabel
     private let stage = ClientMutex((isClosing: false, isOver: false))

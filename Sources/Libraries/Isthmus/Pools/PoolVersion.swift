@@ -56,13 +56,14 @@ final class PoolVersion: Sendable {
         return found
     }
 
-    /// Returns the modules that an actor has in another form than the one before it.
+    /// Returns the modules that an actor has in another form than the first one that has imported them.
     func noteModules(_ checksums: [NeutralPair]) -> [String] {
         modules.withLock { modules in
             var edited: [String] = []
             for pair in checksums {
-                guard let name = pair.key.string, let known = modules.updateValue(pair.value, forKey: name)
-                else { continue }
+                guard let name = pair.key.string else { continue }
+                let known = modules[name] ?? pair.value
+                modules[name] = known
                 if known != pair.value { edited.append(name) }
             }
             return edited

@@ -23,6 +23,10 @@ struct ActorReport: Sendable {
     private(set) var why = "is starting; the cluster's log has its failures"
     /// How often in a row its constructor has failed.
     private(set) var failedStarts = 0
+    /// Whether it has started after the client has sent other files, and has not answered a probe since.
+    fileprivate var isBehindClient = false
+    /// The checksums in its last answer to a probe. Only a change is worth a warning.
+    fileprivate var modules: [NeutralPair] = []
 
     var keepsFailing: Bool { failedStarts >= Limits.poolFailedStartsMax }
 
@@ -75,13 +79,20 @@ extension PoolMembership {
         Task.detached { [weak self, weak replica] in
             var known: ServiceArguments = [:]
             var mustPoll = false
+            var isFirst = true
+            var lastRestarts: NeutralValue?
             while true {
                 do {
                     let row = try await endpoint.call(mustPoll ? "find" : "watch", mustPoll ? [:] : known)
                         .value
                     guard let self, let replica else { return }
+                    if row != .null, isFirst || row["restarts"] != lastRestarts {
+                        self.noteStart(of: replica, isFirst: isFirst, schedulerIsOld: mustPoll)
+                    }
                     await self.take(row, of: replica)
                     if row == .null { return }
+                    isFirst = false
+                    lastRestarts = row["restarts"]
                     known = ["state": row["state"], "restarts": row["restarts"]]
                 } catch is ServiceError where !mustPoll {
                     // A scheduler before 0.5.0 lacks the verb.
@@ -95,6 +106,23 @@ extension PoolMembership {
                 if mustPoll { try? await Task.sleep(for: Limits.poolFindInterval) }
             }
         }
+    }
+
+    /// Warns if the new process of an actor may have other code than its version, and no probe will tell.
+    private func noteStart(of replica: Replica, isFirst: Bool, schedulerIsOld: Bool) {
+        guard replica.version.constructor.kind == .python else { return }
+        let own = replica.version.code
+        let isBehind = !own.files.isEmpty && client.settings.shipment.code.restart != own.restart
+        dispatcher.update { _, _, _ in replica.report.isBehindClient = isBehind && !schedulerIsOld }
+        if isBehind, schedulerIsOld { dispatcher.warnOfEarlierRelease(replica) }
+        // The probes of a detached client would be tasks of its batch, so it sends them only on request.
+        guard dispatcher.session.isDetached, !isFirst, own.files.isEmpty else { return }
+        if case .source = replica.version.constructor.form { return }
+        dispatcher.session.logger.warning(
+            """
+            the \(replica.actor) has restarted, and has imported its modules as they are now. If you edit \
+            them while the pool runs, list them in pythonModules
+            """)
     }
 
     private func lose(_ replica: Replica?, _ error: IsthmusError) {
@@ -181,9 +209,16 @@ extension PoolDispatcher {
         // An executor of an earlier release answers with nothing or an exception, which proves as much.
         let isAnswer = end.outcome.map { [.value, .exception].contains($0.head.status) } ?? false
         let answer = try? end.outcome?.neutralValue(of: entry)
-        if case .map(let modules)? = answer?["modules"] { check(modules, of: replica) }
         update { state, effects, now in
+            if case .map(let modules)? = answer?["modules"], modules != replica.report.modules {
+                replica.report.modules = modules
+                check(modules, of: replica)
+            }
             if replica.isProbed { replica.health = isAnswer ? .ready : .unknown }
+            if isAnswer, replica.report.isBehindClient {
+                replica.report.isBehindClient = false
+                if answer?["modules"] == nil, answer?["missing"] == nil { warnOfEarlierRelease(replica) }
+            }
             if case .refused(let failure)? = end.outcome?.error(of: entry),
                 end.outcome?.head.reason != .limitExceeded
             {
@@ -199,6 +234,19 @@ extension PoolDispatcher {
             if isAnswer, let waited = end.outcome?.head.waitedMicroseconds {
                 state.queue.core.answered(by: replica.id, after: .microseconds(Int64(waited)), now: now)
             }
+        }
+    }
+
+    fileprivate func warnOfEarlierRelease(_ replica: Replica) {
+        let logger = session.logger
+        let actor = replica.actor.description
+        outsideLocks {
+            logger.warning(
+                """
+                the \(actor) may have other code than its pool, because a scheduler or worker before 0.5.0 \
+                starts each actor with the files that the client has sent last. Upgrade the cluster, or call \
+                `replace`
+                """)
         }
     }
 

@@ -250,6 +250,7 @@ final class ClientLoop {
             guard lostSince != nil else { return }
             if isOutageTold { logger.warning("the scheduler is back", metadata: ["address": "\(address)"]) }
             (lostSince, isOutageTold, patienceEnds) = (nil, false, .distantFuture)
+            session.state.withLock { $0.isInOutage = false }
             return
         }
         guard let lostSince else {
@@ -260,6 +261,7 @@ final class ClientLoop {
         }
         guard !isOutageTold, now >= lostSince + Limits.outageWarningDelay else { return }
         isOutageTold = true
+        session.state.withLock { $0.isInOutage = true }
         logger.warning(
             "no connection to the scheduler; retrying",
             metadata: [

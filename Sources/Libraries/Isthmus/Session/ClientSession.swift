@@ -48,6 +48,8 @@ final class ClientSession: Sendable {
         /// How many tasks of this session each attempt awaits, for the attempts that run in this process.
         var waits: [AttemptID: Int] = [:]
         var loopIsAwake = false
+        /// Whether the scheduler has been unreachable for so long that the client has warned of it.
+        var isInOutage = false
         /// The sequence numbers of the last task that was passed to the link, and of the last one that the
         /// scheduler has accepted.
         var written: UInt64 = 0

@@ -5,7 +5,7 @@ import TestTraits
 import Testing
 
 /// Programs with a log each, in a folder of their own. All are killed at the end.
-private final class Programs {
+final class Programs {
     let folder = NSTemporaryDirectory() + "/failover-\(UUID().uuidString.prefix(8))"
     private var processes: [String: Process] = [:]
 

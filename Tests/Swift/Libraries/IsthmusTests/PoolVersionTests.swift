@@ -2,6 +2,7 @@ import CoreMetrics
 import Foundation
 import Isthmus
 import IsthmusLifecycle
+import Logging
 import MetricStore
 import TestSupport
 import TestTraits
@@ -107,6 +108,76 @@ import Testing
         #expect(try await answers(pools.value[0]) == ["1 other"])
         running.cancel()
         try await running.value
+    }
+
+    @Test(arguments: [false, true])
+    func `A pool that cannot keep its version logs an error`(isGivenTask: Bool) async throws {
+        try write(code: 1, weights: "old")
+        let log = LogRecorder(from: .error)
+        let service = IsthmusService(
+            .init(configuration: configuration { $0.pythonModules = [source] }), logger: log.logger)
+        let running = Task { try await service.run() }
+        let pools = service.perSession { [net, model] client in
+            let weights = model.has("changed") ? "other" : "v1"
+            return try await client.actorPool(net, ["weights": weights], size: 1)
+        }
+        let pool = try await pools.value
+        if isGivenTask {
+            try await pool.replace(with: net, service.client.put(["weights": "v2"]))
+        } else {
+            try await pool.replace(with: net, ["weights": "v2"])
+            model.create("changed")
+        }
+        #expect(try await answers(pool) == ["1 v2"])
+
+        kill(try await pool.call("processes", as: [Int32].self).value[1], SIGKILL)
+        try await eventually("the pool knows that it has ended") { pool.status.size == 0 }
+        #expect(try await answers(pools.value) == [isGivenTask ? "1 v1" : "1 other"])
+        #expect(log.events.count { "\($0.message)".contains("has lost the version") } == 1)
+        running.cancel()
+        try await running.value
+    }
+
+    @Test(arguments: [false, true])
+    func `A pool warns if an actor restarts with a file that is not shipped`(isDetached: Bool) async throws {
+        try write(code: 1, weights: "old")
+        let log = LogRecorder(from: .warning)
+        let service = IsthmusService(
+            .init(configuration: configuration { $0.environment = ["PYTHONPATH": model.folder] }),
+            logger: log.logger)
+        let running = Task { try await service.run() }
+        var client = try await service.client
+        if isDetached { client = try await client.detached() }
+        let pool = try await client.actorPool(net, size: 1, options: .init(restarts: 1))
+        let process = try await pool.call("processes", as: [Int32].self).value[0]
+        try write(code: 22, weights: "old")
+        kill(process, SIGKILL)
+        try await eventually("the pool warns") {
+            log.events.contains { "\($0.message)".contains("them in pythonModules") }
+        }
+        try await pool.kill()
+        if isDetached { await client.close() }
+        running.cancel()
+        try await running.value
+    }
+
+    @Test func `A pool is unhealthy without its scheduler, and outlasts a restart of it`() async throws {
+        let programs = try Programs()
+        let isthmus = try Build.binary ?? Build.product("isthmus")
+        let folder = programs.folder
+        let scheduler = ["scheduler", "--directory", folder + "/run", "--state", folder + "/state"]
+        try await programs.start("first", isthmus, scheduler, until: "scheduler listens")
+        let address = String(try #require(try programs.log("first").firstMatch(of: /ipc:\S+\.ipc/)).output)
+        let worker = ["worker", "--slots", "1", "--connect", address, "--python", Build.python ?? "python3"]
+        try await programs.start("worker", isthmus, worker, until: "{")
+        let client = try await Client(connecting: address)
+        let pool = try await model.pool(size: 1, client: client)
+        programs.kill("first")
+        try await eventually("the health check fails") { (try? pool.checkHealth()) == nil }
+        try await programs.start("second", isthmus, scheduler, until: "scheduler listens")
+        try await eventually("it passes again") { (try? pool.checkHealth()) != nil }
+        #expect(try await pool.call("pid", as: Int.self).value == model.numbers("starts")[0])
+        await client.close()
     }
 
     @Test func `A value of perSession that cannot be made leaves no actor`() async throws {
