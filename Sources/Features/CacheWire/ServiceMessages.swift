@@ -3,6 +3,9 @@
 package import CacheCore
 import TaskModel
 
+/// No cache has this shard, so earlier releases ignore a report about it. Its epoch is the `oldestAge`.
+private let ageShard = Limits.cacheShards
+
 package enum ServiceNote: Sendable {
     /// To a worker: start the node, and renew.
     case wake
@@ -113,7 +116,8 @@ extension MessageWriter {
             ] {
                 writer.number(value)
             }
-            writer.list(cache.reports) { writer, report in
+            let ages = cache.oldestAge == 0 ? [] : [ShardReport(shard: ageShard, epoch: cache.oldestAge)]
+            writer.list(cache.reports + ages) { writer, report in
                 writer.count(report.shard)
                 writer.number(report.epoch)
                 writer.flag(report.isReleased)
@@ -128,7 +132,8 @@ extension MessageWriter {
         flag(grant.knowsDrain)
         flag(grant.hasNoHeir)
         numbers(grant.caches)
-        numbers(grant.bytesElsewhere)
+        // Earlier releases read only one number for each cache.
+        numbers(grant.bytesElsewhere + grant.agesElsewhere)
         list(grant.maps) { $0.map($1) }
         list(grant.peers) { $0.peer($1) }
     }
@@ -174,6 +179,7 @@ extension MessageReader {
                 (report.isReleased, report.caughtUp) = (reader.flag(), reader.numbers())
                 return report
             }
+            if cache.reports.last?.shard == ageShard { cache.oldestAge = cache.reports.removeLast().epoch }
             return cache
         }
         return renewal
@@ -182,7 +188,9 @@ extension MessageReader {
     fileprivate mutating func grant() -> Grant {
         var grant = Grant(sentAt: instant(), number: number())
         (grant.knowsDrain, grant.hasNoHeir, grant.caches) = (flag(), flag(), numbers())
-        grant.bytesElsewhere = numbers()
+        let elsewhere = numbers()
+        grant.bytesElsewhere = Array(elsewhere.prefix(grant.caches.count))
+        grant.agesElsewhere = Array(elsewhere.dropFirst(grant.caches.count))
         (grant.maps, grant.peers) = (list { $0.map() }, list { $0.peer() })
         return grant
     }

@@ -154,6 +154,23 @@ def test_a_worker_borrows_the_room_that_others_leave_and_gives_it_back(cluster, 
     eventually(lambda: len(cache.keys("other")) * 10_000 <= 4 * MEBIBYTE, "it is within its size")
 
 
+@pytest.mark.parametrize("other_bytes", [5_000, 400_000, 1_500_000])
+def test_a_large_value_in_use_outlasts_the_older_values_of_other_workers(cluster, other_bytes):
+    cluster.scheduler()
+    start_workers(cluster, *"abcdef")
+    cache = cluster.client().cache("c", max_bytes=8_000_000, replicas=1)
+    settle(cluster, 6, "c")
+    computed = 0
+    for turn in range(14):
+        cache.put_many({f"{turn} {number}": bytes(other_bytes) for number in range(1_600_000 // other_bytes)})
+        if "needed" not in cache:
+            computed += 1
+            cache["needed"] = bytes(2_000_000)
+        eventually(lambda: (len(cache) - 1) * other_bytes <= 6_000_000, "it is within its size")
+    assert computed == 1
+    assert (len(cache) - 1) * other_bytes >= 3_000_000
+
+
 @pytest.mark.timing
 def test_an_eventual_cache_leaves_a_paused_worker(cluster):
     cluster.scheduler()

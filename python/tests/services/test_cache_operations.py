@@ -44,6 +44,29 @@ def make(request, cluster, monkeypatch):
         cache.destroy()
 
 
+@pytest.mark.parametrize("level", ORDERED)
+def test_the_time_left_is_read_and_renewed(make, level):
+    cache = make(consistency=level)
+    assert (cache.ttl("a"), cache.touch("a", 60), "a" in cache) == (0, False, False)
+    for value in (7, bytes(range(256)) * 20, bytes(range(256)) * 5000):
+        cache.put("a", value, ttl=1000)
+        assert 500 < cache.ttl("a") <= 1000
+        assert cache.touch("a", timedelta(hours=1))
+        assert 3000 < asyncio.run(cache.ttl_async("a")) <= 3600
+        assert asyncio.run(cache.touch_async("a", None))
+        assert (cache.ttl("a"), cache["a"]) == (None, value)
+    cache.touch("a", 0.01)
+    eventually(lambda: cache.get("a") is None, "it expires")
+
+
+def test_an_eventual_cache_tells_the_time_left_but_does_not_renew_it(make):
+    cache = make(consistency="eventual")
+    cache.put("a", 1, ttl=1000)
+    assert 500 < cache.ttl("a") <= 1000
+    with pytest.raises(isthmus.ServiceError, match="touch needs one order of writes"):
+        cache.touch("a", 60)
+
+
 def test_a_task_does_not_wait_for_a_node_that_is_refused_for_its_user(cluster, monkeypatch):
     cache, tries = cluster.cache(uuid.uuid4().hex), []
     cache.put("a", 1)

@@ -33,6 +33,7 @@ package struct CacheMaster: Sendable {
         var leaseEnd: Instant
         /// The last one; nil until a node of the stored maps has returned.
         var renewal: Renewal?
+        var renewedAt = Instant.origin
         var isConnected = false
         var isGrantDue = false
     }
@@ -108,7 +109,20 @@ package struct CacheMaster: Sendable {
         if renewal.caches.contains(where: { !$0.reports.isEmpty }) { needsReview = true }
         nodes[index].leaseEnd = now + Limits.cacheLease
         nodes[index].renewal = renewal
+        nodes[index].renewedAt = now
         (nodes[index].isConnected, nodes[index].isGrantDue) = (true, true)
+    }
+
+    /// The two nodes whose entries of the cache were used longest ago, the older first.
+    private func oldestUses(of cache: CacheID, now: Instant) -> [(node: Int, age: UInt64)] {
+        var uses: [(node: Int, age: UInt64)] = []
+        for (index, node) in nodes.enumerated() where node.isConnected {
+            guard let age = node.renewal?.caches.first(where: { $0.id == cache })?.oldestAge, age > 0 else {
+                continue
+            }
+            uses.append((index, age &+ UInt64(clamping: (now - node.renewedAt).nanoseconds)))
+        }
+        return Array(uses.sorted { $0.age > $1.age }.prefix(2))
     }
 
     private mutating func noteChange() { (hasNews, needsReview) = (true, true) }
@@ -124,6 +138,15 @@ package struct CacheMaster: Sendable {
         // A node that is away may return, and take over.
         let allDrain = nodes.allSatisfy { $0.renewal?.isDraining == true }
         let sizes = maps.map { figures(of: $0.id).bytes }
+        let oldest = maps.map { oldestUses(of: $0.id, now: now) }
+        for (index, map) in maps.enumerated() {
+            let bytesMax = map.settings.bytesMax
+            // The node that has to evict must not wait for its own renewal to learn that.
+            guard Int(clamping: sizes[index]) - bytesMax > bytesMax / Limits.cacheExcessParts,
+                let first = oldest[index].first
+            else { continue }
+            nodes[first.node].isGrantDue = true
+        }
         for index in nodes.indices where nodes[index].isConnected && (hasNews || nodes[index].isGrantDue) {
             guard let renewal = nodes[index].renewal else { continue }
             nodes[index].isGrantDue = false
@@ -134,6 +157,7 @@ package struct CacheMaster: Sendable {
                 let own = renewal.caches.first { $0.id == map.id }?.figures ?? CacheFigures()
                 return size - min(size, map.settings.consistency == .eventual ? own.heldBytes : own.bytes)
             }
+            grant.agesElsewhere = oldest.map { uses in uses.first { $0.node != index }?.age ?? 0 }
             grant.maps = maps.filter { map in
                 !renewal.caches.contains { $0.id == map.id && $0.version == map.version }
             }

@@ -14,6 +14,9 @@ extension Limits {
     package static let cacheEntryBytes = 192
     /// Enough to spread a cache over dozens of workers, while a map stays a few kilobytes.
     package static let cacheShards = 64
+    /// A cache may exceed its size by one of so many parts until the next renewals. For more, or for a larger
+    /// entry, the nodes agree at once on what to evict, which costs the master messages.
+    package static let cacheExcessParts = 256
 
     /// How long a grant of the master lets a primary serve. A dead primary is replaced after this time.
     package static let cacheLease = Interval.seconds(2)

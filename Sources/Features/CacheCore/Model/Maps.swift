@@ -125,6 +125,8 @@ package struct Renewal: Sendable {
         package var version: UInt64
         package var figures = CacheFigures()
         package var reports: [ShardReport] = []
+        /// The nanoseconds since the use of the oldest entry that the node may evict; 0 if it has none.
+        package var oldestAge: UInt64 = 0
 
         package init(id: CacheID, version: UInt64) {
             self.id = id
@@ -155,6 +157,8 @@ package struct Grant: Sendable {
     package var maps: [CacheMap] = []
     /// For each of `caches`, the size of the shards that count against other nodes.
     package var bytesElsewhere: [UInt64] = []
+    /// For each of `caches`, the highest `oldestAge` of the other nodes. Empty from an earlier release.
+    package var agesElsewhere: [UInt64] = []
     /// Empty if the node has them.
     package var peers: [Peer] = []
     /// Whether the master knows that the node drains, and whether no other one could take its shards.

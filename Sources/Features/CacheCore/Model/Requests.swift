@@ -27,6 +27,10 @@ package struct CacheRequest: Sendable {
     /// of a `list`: missing keys that have such a lease are listed too. Earlier releases ignore it.
     package static let withLeases: Int64 = 1
 
+    /// As the `number` of a `contains` of one key: for a key that exists, the reply's number is the
+    /// nanoseconds that it has left, at least 2, or `Int64.max` for no limit. Earlier releases answer 1.
+    package static let withTimeLeft: Int64 = 2
+
     package var cache: CacheID
     package var client: UInt64
     /// Ascending for each client. A request that is repeated keeps its number.

@@ -38,6 +38,8 @@ struct LocalCache {
     var bytesElsewhere = 0
     /// Until then, that figure may still count shards that have moved to this node.
     var settlesAt = Instant.origin
+    /// When the oldest entry of the other nodes was used; nil if they have none, or if that is unknown.
+    var oldestUseElsewhere: Instant?
     var hits: UInt64 = 0
     var misses: UInt64 = 0
 
@@ -48,6 +50,16 @@ struct LocalCache {
 
     /// What the other nodes leave of the cache's size.
     var roomLeft: Int { map.settings.bytesMax - bytesElsewhere }
+
+    /// The shard with the least recently used entry that this node may evict.
+    var oldest: (shard: Int, usedAt: Instant)? {
+        var oldest: (shard: Int, usedAt: Instant)?
+        for shard in replicas.indices where replicas[shard].isOwned {
+            guard let usedAt = replicas[shard].table.oldestUse else { continue }
+            if usedAt < oldest?.usedAt ?? .distantFuture { oldest = (shard, usedAt) }
+        }
+        return oldest
+    }
 }
 
 package struct CacheNode {
@@ -191,8 +203,10 @@ package struct CacheNode {
             }
             hasChanged = true
         }
-        for (id, bytes) in zip(grant.caches, grant.bytesElsewhere) {
+        for (number, (id, bytes)) in zip(grant.caches, grant.bytesElsewhere).enumerated() {
             guard let index = place(of: id) else { continue }
+            let age = Int64(clamping: grant.agesElsewhere.dropFirst(number).first ?? 0)
+            caches[index].oldestUseElsewhere = age == 0 ? nil : world.now + Interval(nanoseconds: -age)
             caches[index].bytesElsewhere = world.now < caches[index].settlesAt ? 0 : Int(clamping: bytes)
             // Other nodes may need the room that this one has borrowed.
             if caches[index].ownedBytes > caches[index].roomLeft { touched.append((index, 0)) }
@@ -218,6 +232,10 @@ package struct CacheNode {
         renewal.caches = caches.map { cache in
             var state = Renewal.Cache(id: cache.map.id, version: cache.map.version)
             (state.figures.hits, state.figures.misses) = (cache.hits, cache.misses)
+            // The members of an eventual shard each evict by themselves, and none of them owns an entry.
+            if cache.map.settings.consistency != .eventual, let usedAt = cache.oldest?.usedAt {
+                state.oldestAge = UInt64(max(1, (world.now - usedAt).nanoseconds))
+            }
             for replica in cache.replicas {
                 state.figures.evictions += replica.evictions
                 state.figures.heldBytes += UInt64(replica.table.bytes)

@@ -32,6 +32,11 @@ struct EntryTable {
 
     var oldestUse: Instant? { rows.isEmpty ? nil : rows[oldestPlace].usedAt }
 
+    /// The size of the larger of the least and the most recently used entry.
+    var largerEndBytes: Int {
+        rows.isEmpty ? 0 : max(rows[oldestPlace].item.bytes, rows[newestPlace].item.bytes)
+    }
+
     /// In no particular order.
     var items: some Sequence<Item> { rows.lazy.map(\.item) }
 

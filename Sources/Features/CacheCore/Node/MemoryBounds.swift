@@ -2,6 +2,10 @@
 //
 // A node may fill the share of a cache's size that its shards stand for, and the room that the others do not
 // use. Its own memory also holds backups, which only their primaries may change, so it asks these to evict.
+//
+// With many small entries, the oldest of each node are about equally old. With few large ones they are not.
+// So the master tells each node how old the oldest entry of the others is. While the cache is too large, the
+// node with the oldest entry evicts, also below its share, and the others may wait for that.
 
 import TaskModel
 
@@ -59,17 +63,26 @@ struct MemoryBounds {
             bytes += cache.replicas[shard].table.bytes
             entries += cache.replicas[shard].table.count
         }
-        let share = cache.map.settings.bytesMax / cache.replicas.count * owned
+        let bytesMax = cache.map.settings.bytesMax
+        let share = bytesMax / cache.replicas.count * owned
         let room = max(share, cache.roomLeft)
+        // By so much the node may exceed its room while other nodes evict their older entries.
+        var loan = 0
+        for shard in cache.replicas.indices where bytes > room { loan = max(loan, Self.loan(cache, shard)) }
+        let bytesBefore = bytes
+        var isOldestOfAll = false
         var shards: [Int] = []
-        // A value that is larger than the room is kept alone.
-        while bytes > room, entries > 1 {
-            var oldest: (shard: Int, usedAt: Instant)?
-            for shard in cache.replicas.indices where cache.replicas[shard].isOwned {
-                guard let usedAt = cache.replicas[shard].table.oldestUse else { continue }
-                if usedAt < oldest?.usedAt ?? .distantFuture { oldest = (shard, usedAt) }
+        while bytes > cache.roomLeft, let (shard, usedAt) = cache.oldest {
+            if let elsewhere = cache.oldestUseElsewhere, usedAt <= elsewhere {
+                isOldestOfAll = true
+            } else {
+                loan = max(loan, Self.loan(cache, shard))
+                // Small entries go in steps, because a round through the master for each would take too long.
+                let step = bytesBefore - bytes + cache.replicas[shard].table.largerEndBytes
+                let isInStep = isOldestOfAll && step <= bytesMax / Limits.cacheShards
+                // A value that is larger than the room is kept alone.
+                guard isInStep || bytes > room + loan && entries > 1 else { break }
             }
-            guard let shard = oldest?.shard else { break }
             let before = cache.replicas[shard].table.bytes
             cache.replicas[shard].shrink(by: 1, &world)
             let freed = before - cache.replicas[shard].table.bytes
@@ -78,9 +91,18 @@ struct MemoryBounds {
         }
         (cache.heldBytes, cache.ownedBytes) = (held, bytes)
         // Until the master knows, other nodes may borrow the same room.
-        if bytes > share, bytes - cache.reportedBytes > cache.map.settings.bytesMax / Limits.cacheShards {
-            world.hasNews = true
-        }
+        let change = bytes - cache.reportedBytes
+        if bytes > share, change > bytesMax / Limits.cacheShards { world.hasNews = true }
+        // Another node has to evict, or has to know that this one has.
+        let isExceeded = bytesBefore - cache.roomLeft > bytesMax / Limits.cacheExcessParts
+        if isExceeded, change != 0, cache.oldestUseElsewhere != nil { world.hasNews = true }
         return shards
+    }
+
+    /// The size of a large entry that has just been written to the shard, or is its next to be evicted.
+    private static func loan(_ cache: LocalCache, _ shard: Int) -> Int {
+        guard cache.oldestUseElsewhere != nil, cache.replicas[shard].isOwned else { return 0 }
+        let bytes = cache.replicas[shard].table.largerEndBytes
+        return bytes > cache.map.settings.bytesMax / Limits.cacheExcessParts ? bytes : 0
     }
 }

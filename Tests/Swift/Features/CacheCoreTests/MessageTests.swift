@@ -42,6 +42,25 @@ private let messages: [EncodedMessage] = {
         }
     }
 
+    @Test func `The ages of entries travel with a renewal and a grant`() throws {
+        var renewal = Renewal(Peer(id: 1, bytesMax: 2), sentAt: .origin)
+        renewal.caches = [Renewal.Cache(id: 3, version: 4)]
+        renewal.caches[0].reports = [ShardReport(shard: 5, epoch: 6)]
+        renewal.caches[0].oldestAge = 7
+        var grant = Grant(sentAt: .origin, number: 1)
+        grant.caches = [3]
+        grant.bytesElsewhere = [8]
+        grant.agesElsewhere = [9]
+        guard case .renewal(let renewed)? = ServiceNote(ServiceNote.renewal(renewal).bytes),
+            case .grant(let granted)? = ServiceNote(ServiceNote.grant(grant).bytes)
+        else {
+            Issue.record("a note is refused")
+            return
+        }
+        #expect(renewed.caches[0].oldestAge == 7 && renewed.caches[0].reports.map(\.shard) == [5])
+        #expect(granted.bytesElsewhere == [8] && granted.agesElsewhere == [9])
+    }
+
     @Test func `A damaged message is refused, or is another valid one`() {
         for message in messages {
             for place in message.bytes.indices {

@@ -37,6 +37,22 @@ import Testing
         try await cache.destroy()
     }
 
+    @Test(arguments: [3, 2_000_000]) func `The time left is read and renewed`(size: Int) async throws {
+        let cache = try await SharedCluster.client.cache(uniqueName(), of: String.self)
+        #expect(try await cache.ttl("a") == .zero)
+        #expect(try await !cache.touch("a", ttl: .seconds(60)))
+        let value = String(repeating: "v", count: size)
+        try await cache.put("a", value, ttl: .seconds(1_000))
+        let first = try #require(try await cache.ttl("a"))
+        #expect(first > .seconds(500) && first <= .seconds(1_000))
+        #expect(try await cache.touch("a", ttl: .seconds(3_600)))
+        #expect(try #require(try await cache.ttl("a")) > .seconds(3_000))
+        #expect(try await cache.touch("a", ttl: nil))
+        #expect(try await cache.ttl("a") == nil)
+        #expect(try await cache.get("a") == value)
+        try await cache.destroy()
+    }
+
     @Test func `Changes in one step lose nothing, and one caller computes`() async throws {
         let cache = try await SharedCluster.client.cache(uniqueName(), of: Int.self)
         try await withThrowingDiscardingTaskGroup { group in

@@ -120,6 +120,35 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
         return try await link.ask(.contains, [Item(try coding.key(key))]).number > 0
     }
 
+    /// The time until the key expires: nil if it has no limit, and zero if the key is missing.
+    public func ttl(_ key: String) async throws -> Duration? {
+        reportRead()
+        let reply = try await link.ask(.contains, [Item(try coding.key(key))]) {
+            $0.number = CacheRequest.withTimeLeft
+        }
+        guard reply.number != 1 else {
+            throw ServiceError(.unsupported, "the worker that has \"\(key)\" cannot tell a ttl; update it")
+        }
+        return reply.number == .max ? nil : .nanoseconds(reply.number)
+    }
+
+    /// Lets the key expire after `ttl` from now, or never for nil, and returns whether it exists.
+    ///
+    /// The value is read and written back, unless it has changed meanwhile. An eventual cache refuses this.
+    @discardableResult public func touch(_ key: String, ttl: Duration?) async throws -> Bool {
+        try await requireOrder(for: "touch")
+        let time = try Self.interval(ttl)
+        while true {
+            let present = try await link.ask(.get, [Item(try coding.key(key))]) { $0.isFresh = true }
+            if present.items.isEmpty { return false }
+            let reply = try await link.ask(.swap, present.items) {
+                $0.number = present.number
+                $0.ttl = time
+            }
+            if reply.number == 1 { return true }
+        }
+    }
+
     /// Writes a value, which expires after `ttl`.
     public func put(_ key: String, _ value: Value, ttl: Duration? = nil) async throws {
         try await put([key: value], ttl: ttl)

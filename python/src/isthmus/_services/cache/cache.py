@@ -20,6 +20,7 @@ from ..codec import Codec, check_codec
 from ..handle import check_integer, microseconds
 from ..locks import Lock
 from . import limits, units
+from .arguments import are_equal, batches_of, items_of, ttl_nanoseconds
 from .link import Link
 from .memory import MISSING
 from .units import Item, Reply
@@ -115,9 +116,9 @@ class Cache(Generic[T]):
 
     def _get_many(self, keys: Iterable[str]) -> Steps[dict[str, T]]:
         self._report_read()
-        items = _named(keys)
+        items = items_of(keys)
         found: dict[bytes, units.Bytes] = {}
-        for batch in _batches(items):
+        for batch in batches_of(items):
             found.update((yield from self._link.request(units.GET, batch)).reply.items)
         return {key.decode(): decode_value(found[key]) for key, _ in items if key in found}
 
@@ -134,11 +135,31 @@ class Cache(Generic[T]):
         answer = yield from self._link.request(units.LIST, [(encode_key(prefix), b"")], 0, number)
         return sorted(key.decode() for key, _ in answer.reply.items)
 
+    def ttl(self, key: str) -> float | None:
+        """The seconds until a key expires: None if it has no limit, and 0 if the key is missing."""
+        return run(self._time_left(key))
+
+    async def ttl_async(self, key: str) -> float | None:
+        """Like `ttl`."""
+        return await run_async(self._time_left(key))
+
+    def _time_left(self, key: str) -> Steps[float | None]:
+        self._report_read()
+        items: list[Item] = [(encode_key(key), b"")]
+        left = (yield from self._link.request(units.CONTAINS, items, 0, units.WITH_TIME_LEFT)).reply.number
+        if left == 1:
+            raise ServiceError(f"the worker that has {key!r} cannot tell a ttl; update it", "unsupported")
+        return None if left == units.NO_TIME_LIMIT else left / 1e9
+
     # Writing.
 
     def put(self, key: str, value: T, ttl: Seconds | None = None) -> None:
         """Write a value that expires after `ttl` seconds. Raises `MessageTooLarge`, `NotSerializable`."""
-        run(self._write(units.PUT, [(encode_key(key), encode_value(value, self._codec))], 0, _ttl(ttl)))
+        run(
+            self._write(
+                units.PUT, [(encode_key(key), encode_value(value, self._codec))], 0, ttl_nanoseconds(ttl)
+            )
+        )
 
     async def put_async(self, key: str, value: T, ttl: Seconds | None = None) -> None:
         """Like `put`."""
@@ -153,9 +174,9 @@ class Cache(Generic[T]):
         await run_async(self._put_many(values, ttl))
 
     def _put_many(self, values: Mapping[str, T], ttl: Seconds | None) -> Steps[None]:
-        ttl_ns = _ttl(ttl)
+        ttl_ns = ttl_nanoseconds(ttl)
         items = [(encode_key(key), encode_value(value, self._codec)) for key, value in dict(values).items()]
-        for batch in _batches(items):
+        for batch in batches_of(items):
             yield from self._write(units.PUT, batch, 0, ttl_ns)
 
     def delete(self, key: str) -> bool:
@@ -176,7 +197,7 @@ class Cache(Generic[T]):
 
     def _delete(self, keys: Iterable[str]) -> Steps[int]:
         existed = 0
-        for batch in _batches(_named(keys)):
+        for batch in batches_of(items_of(keys)):
             existed += (yield from self._write(units.DELETE, batch)).number
         return existed
 
@@ -230,7 +251,9 @@ class Cache(Generic[T]):
         if isinstance(amount, numbers.Integral) and not isinstance(amount, bool):
             amount = int(amount)
         check_integer("amount", amount)
-        return (yield from self._write(units.INCREMENT, [(encode_key(key), b"")], amount, _ttl(ttl))).number
+        return (
+            yield from self._write(units.INCREMENT, [(encode_key(key), b"")], amount, ttl_nanoseconds(ttl))
+        ).number
 
     def compare_and_set(self, key: str, expected: T | None, value: T, ttl: Seconds | None = None) -> bool:
         """Atomically write `value` if the result of `get` equals `expected`. Returns whether it did."""
@@ -244,13 +267,36 @@ class Cache(Generic[T]):
 
     def _compare_and_set(self, key: str, expected: Any, value: T, ttl: Seconds | None) -> Steps[bool]:
         self._require_order("compare_and_set")
-        items, ttl_ns = [(encode_key(key), encode_value(value, self._codec))], _ttl(ttl)
+        items, ttl_ns = [(encode_key(key), encode_value(value, self._codec))], ttl_nanoseconds(ttl)
         # Equal values may have different bytes, so they are compared here, and the node compares versions.
         while True:
             present, version = yield from self._read(key)
-            if not _equal(None if present is MISSING else present, expected):
+            if not are_equal(None if present is MISSING else present, expected):
                 return False
             if (yield from self._write(units.SWAP, items, version, ttl_ns)).number:
+                return True
+
+    def touch(self, key: str, ttl: Seconds | None) -> bool:
+        """Let a key expire after `ttl` seconds from now, or never for None. Returns whether it exists.
+
+        The value is read and written back, unless it has changed meanwhile. An eventual cache refuses this.
+        """
+        return run(self._touch(key, ttl))
+
+    async def touch_async(self, key: str, ttl: Seconds | None) -> bool:
+        """Like `touch`."""
+        return await run_async(self._touch(key, ttl))
+
+    def _touch(self, key: str, ttl: Seconds | None) -> Steps[bool]:
+        self._require_order("touch")
+        name, ttl_ns = encode_key(key), ttl_nanoseconds(ttl)
+        while True:
+            present = (yield from self._link.request(units.GET, [(name, b"")], units.IS_FRESH)).reply
+            if not present.items:
+                return False
+            value = present.items[0][1]
+            items: list[Item] = [(name, value if isinstance(value, bytes) else [value])]
+            if (yield from self._write(units.SWAP, items, present.number, ttl_ns)).number:
                 return True
 
     def get_or_compute(self, key: str, compute: Callable[[], T], ttl: Seconds | None = None) -> T:
@@ -294,7 +340,7 @@ class Cache(Generic[T]):
         """Store a computed value, unless its key has been written since `_read` has returned this version."""
         items = [(encode_key(key), encode_value(value, self._codec))]
         try:
-            return (yield from self._write(units.SWAP, items, version, _ttl(ttl))).number > 0
+            return (yield from self._write(units.SWAP, items, version, ttl_nanoseconds(ttl))).number > 0
         except CacheUnavailable as error:
             if error.code != "lost":
                 raise
@@ -302,7 +348,7 @@ class Cache(Generic[T]):
 
     def _check_computation(self, compute: object, ttl: Seconds | None) -> None:
         self._require_order("get_or_compute")
-        _ttl(ttl)
+        ttl_nanoseconds(ttl)
         if not callable(compute):
             raise TypeError(
                 f"get_or_compute needs a function without arguments, not {type(compute).__name__}"
@@ -441,45 +487,6 @@ def opened(
     # If the handle has to make the cache again, it keeps its promise.
     settings["consistency"] = link.memory.consistency
     return Cache(link, codec)
-
-
-def _ttl(ttl: Seconds | None) -> int:
-    if ttl is None:
-        return 0
-    nanoseconds = microseconds("ttl", ttl) * 1000
-    if not nanoseconds:
-        raise ValueError(f"ttl is above 0, or None for no limit, not {ttl!r}")
-    return nanoseconds
-
-
-def _equal(present: Any, expected: Any) -> bool:
-    if hasattr(present, "equals"):
-        return bool(present.equals(expected))
-    if getattr(present, "ndim", 0) or getattr(expected, "ndim", 0):
-        same_shape = getattr(present, "shape", None) == getattr(expected, "shape", None)
-        return same_shape and bool((present == expected).all())
-    return bool(present == expected)
-
-
-def _named(keys: Iterable[str]) -> list[Item]:
-    if isinstance(keys, str):
-        raise TypeError(
-            f"the keys are one string, each of whose characters would be a key: pass [{keys[:50]!r}]"
-        )
-    return [(encode_key(key), b"") for key in keys]
-
-
-def _batches(items: list[Item]) -> Iterator[list[Item]]:
-    batch: list[Item] = []
-    size = 0
-    for item in items:
-        if len(batch) == limits.CACHE_BATCH_ITEMS or size >= limits.CACHE_BATCH_BYTES:
-            yield batch
-            batch, size = [], 0
-        batch.append(item)
-        size += len(item[1]) if isinstance(item[1], bytes) else limits.CACHE_BATCH_BYTES
-    if batch:
-        yield batch
 
 
 keep_released_names(__name__)
