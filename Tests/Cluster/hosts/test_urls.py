@@ -39,6 +39,11 @@ def test_graphs_pictures_results_and_pipelines_in_a_bucket(tmp_path):
     run_alone("url_program.py", tmp_path, SETTINGS)
 
 
+@pytest.mark.needs("namespaces", "iproute2")
+def test_a_bucket_in_another_region_and_a_role_that_may_not_list(tmp_path):
+    run_alone("region_program.py", tmp_path, SETTINGS)
+
+
 @pytest.mark.needs("namespaces", "iproute2", "jupyter")
 def test_web_servers_and_proxies(tmp_path):
     # Only this folder has aiohttp.

@@ -9,7 +9,7 @@ from importlib import import_module
 from typing import Any
 from urllib.parse import urlsplit
 
-__all__ = ["behind_proxy", "proxy_for", "request_class"]
+__all__ = ["behind_proxy", "endpoint_of", "proxy_for", "request_class"]
 
 
 def proxy_for(url: str) -> str | None:
@@ -54,10 +54,16 @@ def request_class() -> type:
     return Request
 
 
+def endpoint_of(system: Any) -> str:
+    """The URL to which Arrow's file system for S3 sends its requests."""
+    _, (options,) = system.__reduce__()
+    endpoint: str = options["endpoint_override"] or f"s3.{options['region']}.amazonaws.com"
+    return endpoint if "://" in endpoint else f"{options['scheme']}://{endpoint}"
+
+
 def behind_proxy(system: Any) -> Any:
     """Arrow's file system for S3, with the proxy for its endpoint."""
     # A URL cannot name a proxy, and only pickling gives the options that Arrow has taken from one.
     rebuild, (options,) = system.__reduce__()
-    endpoint = options["endpoint_override"] or f"s3.{options['region']}.amazonaws.com"
-    proxy = proxy_for(endpoint if "://" in endpoint else f"{options['scheme']}://{endpoint}")
+    proxy = proxy_for(endpoint_of(system))
     return rebuild(options | {"proxy_options": proxy}) if proxy else system

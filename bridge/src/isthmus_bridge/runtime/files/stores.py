@@ -15,7 +15,7 @@ from urllib.parse import quote
 
 from isthmus_bridge.base import oldest
 from isthmus_bridge.base.released_names import keep_released_names
-from isthmus_bridge.runtime.files import web
+from isthmus_bridge.runtime.files import regions, web
 from isthmus_bridge.runtime.files.names import joined, links, scrubbed, shown
 from isthmus_bridge.runtime.files.proxies import behind_proxy
 
@@ -32,6 +32,17 @@ _OF_ARROW: Final = frozenset({"s3", "gs", "gcs", "hdfs", "viewfs", "abfs", "abfs
 _VERSIONS: Final = ("ETag", "etag", "sha", "blob_id", "mtime", "Last-Modified", "last_modified", "modify")
 #: The buckets for which a process keeps its connections.
 _STORES_KEPT: Final = 32
+_DENIED: Final = re.compile(r"ACCESS_DENIED|Access ?Denied|Forbidden|HTTP status 403")
+_TO_READ: Final = (
+    "Check that the credentials have the permissions s3:GetObject and s3:ListBucket. Without the second, S3 "
+    "denies access to an object that does not exist"
+)
+#: What to say if S3 denies these functions, which do not read an object.
+_PERMISSIONS: Final = {
+    "below": "Check that the credentials have the permission s3:ListBucket",
+    "write": "Check that the credentials have the permission s3:PutObject",
+    "remove": "Check that the credentials have the permissions s3:DeleteObject and s3:GetObject",
+}
 
 
 def is_web(url: str) -> bool:
@@ -44,12 +55,19 @@ def _guarded(function: Callable[P, T]) -> Callable[P, T]:
     def guarded(*args: P.args, **kwargs: P.kwargs) -> T:
         url, cause = str(args[0]), None
         try:
+            try:
+                return function(*args, **kwargs)
+            except OSError as error:
+                if not _finds_region(url, error):
+                    raise
             return function(*args, **kwargs)
         except MemoryError:
             raise
         except Exception as error:
             if not isinstance(error, FileNotFoundError):
                 cause = scrubbed(str(error) or type(error).__name__, url)
+                if links(url)[-1].startswith("s3:") and _DENIED.search(cause):
+                    cause = f"{cause.rstrip('.')}. {_PERMISSIONS.get(function.__name__, _TO_READ)}"
             elif is_web(links(url)[-1]) and error.__cause__ and getattr(error.__cause__, "status", 0) != 404:
                 # To fsspec, each failure of a web server is a missing file.
                 cause = scrubbed(str(error.__cause__) or type(error.__cause__).__name__, url)
@@ -59,9 +77,20 @@ def _guarded(function: Callable[P, T]) -> Callable[P, T]:
     return guarded
 
 
+def _bucket(url: str) -> str:
+    return shown(url).partition("://")[2].partition("/")[0]
+
+
+def _finds_region(url: str, error: OSError) -> bool:
+    """Whether the request has gone to the wrong region, and the next one will not."""
+    if not url.startswith("s3:") or "region=" in url.partition("?")[2] or not regions.is_wrong_region(error):
+        return False
+    system, _, is_arrow = _opened(url)
+    return is_arrow and regions.learn(system, _bucket(url))
+
+
 @functools.lru_cache(_STORES_KEPT)
-def _of_arrow(root: str, _environment: object) -> tuple[Any, str]:
-    region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION")
+def _of_arrow(root: str, region: str | None, _environment: object) -> tuple[Any, str]:
     if root.startswith("s3:") and region and "region=" not in root:
         # Arrow would ask Amazon for it.
         root += f"{'&' if '?' in root else '?'}region={quote(region)}"
@@ -99,7 +128,7 @@ def _opened(url: str) -> tuple[Any, str, bool]:
         if one[0].startswith(("AWS_", "AZURE_", "GOOGLE_")) or one[0].upper().endswith("_PROXY")
     )
     try:
-        system, top = _of_arrow(root + mark + query, tuple(environment))
+        system, top = _of_arrow(root + mark + query, regions.region_of(_bucket(url)), tuple(environment))
     except ImportError as error:
         raise ImportError(f"{error}. Install pyarrow, or fsspec and what it needs for {scheme}://") from None
     return system, f"{top}/{key}".rstrip("/"), True
