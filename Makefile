@@ -108,4 +108,8 @@ proto: ## regenerate the gRPC code from the .proto files
 	@dev/generate-protos.sh
 
 clean: ## remove all build results
-	rm -rf .build .venv dist
+	@# In the dev container the first two are mount points, which can only be emptied.
+	@for folder in .build .venv dist; do \
+		if mountpoint -q $$folder 2>/dev/null && [ ! -L $$folder ]; then find $$folder -mindepth 1 -delete; \
+		else rm -rf $$folder; fi || exit; \
+	done

@@ -58,6 +58,7 @@ spec:
             - {name: key, mountPath: /etc/isthmus, readOnly: true}
             - {name: spill, mountPath: /var/tmp}
             - {name: environments, mountPath: /var/cache/isthmus-worker}
+            - {name: shared-memory, mountPath: /dev/shm}
       volumes:
         - name: key
           secret: {secretName: isthmus-worker, defaultMode: 0440}
@@ -65,3 +66,6 @@ spec:
           emptyDir: {}
         - name: environments
           emptyDir: {}
+        # A container's own has 64 MiB, too little for PyTorch's DataLoader. It counts towards the memory limit.
+        - name: shared-memory
+          emptyDir: {medium: Memory}

@@ -70,6 +70,21 @@ def test_a_pod_of_the_autoscaler_can_read_its_key():
     assert made["spec"]["volumes"][0]["secret"] == pod("worker")["volumes"][0]["secret"]
 
 
+def test_tasks_in_a_pod_have_more_shared_memory_than_a_container_gets():
+    manual = (ROOT / "docs/deploy/scaling.md").read_text()
+    for spec in (pod("worker"), json.loads(re.search("'''(.*?)'''", manual, re.DOTALL)[1])["spec"]):
+        mounts = {one["mountPath"]: one["name"] for one in spec["containers"][0]["volumeMounts"]}
+        assert {"name": mounts["/dev/shm"], "emptyDir": {"medium": "Memory"}} in spec["volumes"]
+
+
+@pytest.mark.needs("namespaces")
+def test_make_clean_empties_the_mount_points_of_the_dev_container(tmp_path):
+    script = """mkdir .build .venv dist; mount -t tmpfs none .build; mount -t tmpfs none .venv
+        mkdir .build/deep; touch .build/deep/a .venv/.hidden dist/a; make -s -f "$0" clean; find . | sort"""
+    command = ["unshare", "-rm", "sh", "-ec", f'cd "$1"; {script}', ROOT / "Makefile", tmp_path]
+    assert run(*command).split() == [".", "./.build", "./.venv"]
+
+
 def test_a_worker_is_not_killed_while_it_drains():
     for arguments, grace in [
         (systemd_arguments("worker"), unit("worker")["TimeoutStopSec"]),

@@ -220,6 +220,15 @@ def test_one_node_in_a_million_edges(cluster):
         ours.line_graph(weights="absolute")
 
 
+def test_a_hub_has_to_fit_into_the_memory_of_the_container(tmp_path, monkeypatch):
+    star, _ = with_hubs(1)
+    assert work.ranges(star, "edges", 1, None)
+    (tmp_path / "memory.max").write_text("1000000")
+    monkeypatch.setattr(work.machine, "_groups", lambda *_: [str(tmp_path)])
+    with pytest.raises(MemoryError, match="joins 700 edges"):
+        work.ranges(star, "edges", 1, None)
+
+
 def test_an_empty_hypergraph(cluster):
     ours = from_incidences([], client=cluster)
     assert repr(ours.dual()) == "<Hypergraph of 0 nodes, 0 edges and 0 incidences>"

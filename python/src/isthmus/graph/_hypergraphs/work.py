@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import itertools
-import os
 from typing import Literal, NamedTuple, get_args
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
+
+from isthmus_bridge.base import machine
 
 from .._data import Counts, Csr, GraphData, Nodes
 from .._files.numbering import number
@@ -76,7 +77,7 @@ def _refuse_hub(data: HypergraphData, kind: Kind, is_weighted: bool) -> None:
     degrees = np.diff(data.memberships.offsets)
     most = int(degrees.max(initial=0))
     needed = most * (most - 1) * (12 if is_weighted else 4)
-    if needed > os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"):
+    if needed > machine.memory_bytes():
         hub = f"{'node' if kind == 'edges' else 'edge'} {data.nodes.ids.at(int(degrees.argmax()))!r}"
         raise MemoryError(
             f"the {hub} joins {most:,} {kind}, so the line graph needs at least {needed / 1e9:,.0f} GB, "
