@@ -111,6 +111,7 @@ package actor AutoscalerService: Service {
             }
             let latest = ScalingReport(scaler, configuration, decisions: decisions)
             published.withLock { $0 = latest }
+            if let warning = latest.warning { try? await control.warnWaitingClients(warning) }
             try await Task.sleep(for: period)
         }
     }
@@ -167,6 +168,8 @@ package actor AutoscalerService: Service {
             case .stop(let node): calls[node.pool].continuation.yield(Call(node: node, isStart: false))
             // The core asks again while the worker does not drain.
             case .drain(let worker): try? await control.drainWithoutTimeout(worker: worker)
+            case .pause(let worker): try? await control.setSurplus(true, worker: worker)
+            case .resume(let worker): try? await control.setSurplus(false, worker: worker)
             case .report(let decision): record(decision)
             }
         }

@@ -51,6 +51,8 @@ struct Observer {
             let hasWorked = status.finished != finished[status.session] ?? 0
             worker.keepsPool = member.needsSuccessor || isOnlyPool && hasWorked || status.session == keeper
             worker.isPinned = member.isPinned
+            worker.hasFiniteTask = member.hasFiniteTask
+            worker.isPaused = member.isSurplus
             worker.cpuShare = status.usage?.cpuShare ?? 0
             worker.memoryShare = status.usage?.memoryShare ?? 0
             return worker

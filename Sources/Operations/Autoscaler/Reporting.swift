@@ -18,7 +18,8 @@ extension ScalingReport {
                 wanted: state.wanted, failures: state.failures, price: settings.pools[index].price,
                 spent: state.spent, demand: state.demand, forecast: state.forecast,
                 forecastError: state.forecastError, forecastUsed: state.isForecastUsed,
-                startUs: UInt64(state.startTime * 1e6), reason: state.reason, nodes: nodes)
+                startUs: UInt64(state.startTime * 1e6), reason: state.reason, failure: state.failure,
+                nodes: nodes)
         }
         spent = pools.reduce(0) { $0 + $1.spent }
         self.decisions = decisions
@@ -32,6 +33,20 @@ extension ScalingReport {
             + "\(pool.max) nodes in the pool \(pool.name): \(pool.reason)"
     }
 
+    /// What programs with unfinished tasks are told while pools fail.
+    var warning: String? {
+        var causes: [String] = []
+        for pool in pools {
+            guard let failure = pool.failure else { continue }
+            causes.append("the pool \(pool.name) lacks workers, because \(failure)")
+        }
+        if causes.isEmpty { return nil }
+        return causes.joined(separator: "; ") + ". The autoscaler keeps trying; see `isthmus scaling`"
+    }
+
+    /// A provider may print pages, and a label has to fit into an alert's message.
+    private static var causeCharactersMax: Int { 300 }
+
     var metrics: [Metric] {
         pools.flatMap { pool in
             let labels = ["pool": pool.name]
@@ -43,6 +58,12 @@ extension ScalingReport {
             ]
             if let forecast = pool.forecast {
                 metrics.append(Metric("isthmus_scaling_forecast_nodes", labels, .gauge(forecast)))
+            }
+            if let failure = pool.failure {
+                let line = failure.split(whereSeparator: \.isNewline).joined(separator: " ")
+                let cause = String(line.prefix(Self.causeCharactersMax))
+                metrics.append(
+                    Metric("isthmus_scaling_failing", ["pool": pool.name, "cause": cause], .gauge(1)))
             }
             return metrics
                 + NodePhase.allCases.map(\.rawValue).map {

@@ -8,6 +8,8 @@ package struct ScalingReport: Codable, Sendable {
         package let forecastUsed: Bool
         package let startUs: UInt64
         package let reason: String
+        /// Why it has fewer nodes than it needs, if its provider or its nodes fail.
+        package let failure: String?
         package let nodes: [Node]
 
         package func count(_ states: String...) -> Int { nodes.count { states.contains($0.state) } }

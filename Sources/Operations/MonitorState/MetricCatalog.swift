@@ -52,6 +52,7 @@ package enum MetricCatalog {
         entry(.gauge, "scaling_forecast_nodes", "The predicted load, one start time ahead.", by: "pool"),
         entry(.counter, "scaling_spent_total", "Money spent on nodes.", by: "pool"),
         entry(.counter, "scaling_failures_total", "Nodes that did not come or died young.", by: "pool"),
+        entry(.gauge, "scaling_failing", "1 while failures leave a pool too small.", by: "pool", "cause"),
     ]
 
     private static let scheduler: [Entry] = [

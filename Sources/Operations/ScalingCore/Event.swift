@@ -37,7 +37,11 @@ package struct NodeWorker: Sendable {
     package let node: NodeID
     package let session: SessionID
     package var tasks = 0
+    /// Whether one of its tasks ends by itself, unlike an actor.
+    package var hasFiniteTask = false
     package var isDraining = false
+    /// Whether the action `pause` holds.
+    package var isPaused = false
     /// Whether its pool must keep a node, whatever the demand.
     package var keepsPool = false
     /// Whether it has work that never ends and cannot be moved, so that it must not be drained.
@@ -64,6 +68,9 @@ package enum ScalingAction: Hashable, Sendable {
     case start(NodeID)
     /// Let the worker finish its tasks and hand over its values, without a time limit.
     case drain(SessionID)
+    /// Give the worker no further task. Unlike a drain, this can be undone by `resume`.
+    case pause(SessionID)
+    case resume(SessionID)
     /// Give the node back, and answer with `stopReturned`. It may not exist.
     case stop(NodeID)
     /// Tell the operator.
@@ -72,7 +79,7 @@ package enum ScalingAction: Hashable, Sendable {
 
 package struct Decision: Hashable, Sendable {
     package enum Kind: String, Sendable {
-        case start, drain, stop, adopt, failure
+        case start, drain, recall, stop, adopt, failure
         case wouldStart = "would start"
         case wouldDrain = "would drain"
     }

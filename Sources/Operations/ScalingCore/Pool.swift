@@ -4,9 +4,10 @@
 //                   ↕
 //                missing
 //
-// A node is paid for, and counts towards the maximum, until its provider no longer lists it. It is only
-// stopped while it has no worker, so stopping never ends a task. Failures pause the pool's starts, twice as
-// long each time.
+// A draining node that has tasks is only paused until they have ended, and serves again if it is needed
+// before. A node is paid for, and counts towards the maximum, until its provider no longer lists it. It is
+// only stopped while it has no worker, so stopping never ends a task. Failures pause the pool's starts, twice
+// as long each time.
 
 import TaskModel
 
@@ -27,10 +28,15 @@ struct Node {
     var returnedAt = -Double.infinity
     /// The pause before `stop` is repeated; 0 before the first call.
     var stopPause = 0.0
+    /// Whether it is draining, and its worker has only been paused so far.
+    var isRecallable = false
 
     var isActive: Bool { phase != .draining && phase != .stopping }
 
-    mutating func enter(_ next: NodePhase, now: Double) { (phase, since, stopPause) = (next, now, 0) }
+    mutating func enter(_ next: NodePhase, now: Double) {
+        (phase, since, stopPause) = (next, now, 0)
+        isRecallable = false
+    }
 }
 
 struct Pool {
@@ -61,6 +67,15 @@ struct Pool {
     /// Whether it has failed repeatedly, so that it tries one node at a time.
     var isOnTrial: Bool { trouble?.pause ?? 0 > firstPause }
     private var firstPause: Double { min(max(1, settings.startTime / 10), Limits.providerPauseMax / 4) }
+
+    /// Why it has fewer nodes than it needs, if a recent failure is the cause.
+    func failure(now: Double) -> String? {
+        guard plan.asked > count(.serving) else { return nil }
+        if let listFailure { return listFailure }
+        // Until then, the next try may still be under way.
+        guard let trouble, now < pausedUntil + settings.startTimeout + settings.startTime else { return nil }
+        return "a node \(trouble.why)"
+    }
 
     func count(_ phase: NodePhase) -> Int { nodes.count { $0.phase == phase } }
 
@@ -137,9 +152,16 @@ struct Pool {
             nodes[row].enter(worker.isDraining ? .draining : .serving, now: now)
         case .serving:
             if worker.isDraining { nodes[row].enter(.draining, now: now) }
+            if worker.isPaused { actions.append(.resume(worker.session)) }
             if now - node.since >= Limits.nodeYouth { noteHealthy(node) }
+        case .draining where node.isRecallable && worker.isPinned && !worker.isDraining:
+            // An actor that cannot be moved has arrived just before the pause.
+            nodes[row].enter(.serving, now: now)
+        case .draining where node.isRecallable && worker.hasFiniteTask && !worker.isDraining:
+            if !worker.isPaused { actions.append(.pause(worker.session)) }
         case .draining:
-            // The request was lost, or something has started the worker again.
+            nodes[row].isRecallable = false
+            // Its tasks have ended, the request was lost, or something has started the worker again.
             if !worker.isDraining { actions.append(.drain(worker.session)) }
         case .stopping:
             nodes[row].enter(.draining, now: now)
@@ -159,6 +181,8 @@ struct Pool {
         case .serving: nodes[row].enter(.missing, now: now)
         case .missing:
             if time >= min(Limits.nodeAbsence, settings.startTimeout) { lose(row, now: now, into: &actions) }
+        // The worker has not been asked to leave, so it may return with its tasks.
+        case .draining where nodes[row].isRecallable: nodes[row].enter(.missing, now: now)
         case .draining:
             noteHealthy(nodes[row])
             nodes[row].enter(.stopping, now: now)

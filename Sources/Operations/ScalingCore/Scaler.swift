@@ -142,7 +142,8 @@ package struct Scaler: Sendable {
     private mutating func grow(_ pool: Int, into actions: inout [ScalingAction]) {
         // A node that only the cooldown would keep is not replaced.
         let present = pools[pool].active - pools[pool].overdue(now: now)
-        let missing = min(pools[pool].wanted, pools[pool].plan.granted) - present
+        let lacking = min(pools[pool].wanted, pools[pool].plan.granted) - present
+        let missing = lacking - recall(lacking, of: pool, into: &actions)
         let count = missing > 0 ? min(missing, allowance(pools[pool]).nodes) : 0
         guard count > 0 else { return }
         actions.append(
@@ -158,6 +159,21 @@ package struct Scaler: Sendable {
             pools[pool].nextPlace = place + 1
             actions.append(.start(id))
         }
+    }
+
+    /// Lets up to so many draining nodes serve again, and returns their number.
+    private mutating func recall(_ count: Int, of pool: Int, into actions: inout [ScalingAction]) -> Int {
+        guard count > 0 else { return 0 }
+        let nodes = pools[pool].nodes
+        let rows = nodes.indices.filter { nodes[$0].isRecallable }.prefix(count)
+        if rows.isEmpty { return 0 }
+        actions.append(
+            .report(Decision(pool: pool, kind: .recall, count: rows.count, reason: whyGrow(pools[pool]))))
+        for row in rows {
+            pools[pool].nodes[row].enter(.serving, now: now)
+            if let worker = nodes[row].worker { actions.append(.resume(worker.session)) }
+        }
+        return rows.count
     }
 
     private mutating func shrink(_ pool: Int, into actions: inout [ScalingAction]) {
@@ -182,7 +198,9 @@ package struct Scaler: Sendable {
         actions.append(.report(Decision(pool: pool, kind: .drain, count: count, reason: reason)))
         for row in movable.sorted(by: { worth($0) < worth($1) }).prefix(count) {
             pools[pool].nodes[row].enter(nodes[row].worker == nil ? .stopping : .draining, now: now)
-            if let worker = nodes[row].worker { actions.append(.drain(worker.session)) }
+            guard let worker = nodes[row].worker else { continue }
+            pools[pool].nodes[row].isRecallable = worker.hasFiniteTask
+            actions.append(worker.hasFiniteTask ? .pause(worker.session) : .drain(worker.session))
         }
     }
 

@@ -15,6 +15,8 @@ package struct PoolSnapshot: Sendable {
     package let failures: Int
     /// Why it has its size, and what keeps it from growing.
     package let reason: String
+    /// Why it has fewer nodes than it needs, if its provider or its nodes fail.
+    package let failure: String?
 
     package func count(_ phase: NodePhase) -> Int { nodes.count { $0.phase == phase } }
 }
@@ -36,7 +38,8 @@ extension Scaler {
                 forecast: forecasts.contains { $0.value != nil } ? pool.plan.forecast : nil,
                 forecastError: forecasts.compactMap(\.error).max(),
                 isForecastUsed: forecasts.contains(where: \.isTrusted), startTime: pool.startTime,
-                spent: pool.spent, failures: pool.failures, reason: describe(pool))
+                spent: pool.spent, failures: pool.failures, reason: describe(pool),
+                failure: pool.failure(now: now))
         }
     }
 

@@ -71,6 +71,58 @@ def test_a_drain_has_no_timeout_and_loses_no_value(scaled, cluster):
     assert long.entered == 2
 
 
+def test_a_draining_node_is_called_back(scaled, cluster):
+    scaled.start({"slots": 3})
+    client, futures = cluster.client(), []
+    long, short, later = (Gate(cluster.directory / name) for name in ("long", "short", "later"))
+    for count in (1, 2):
+        futures += [client.submit(long), client.submit(short), client.submit(short)]
+        eventually(lambda count=count: long.entered * 2 == short.entered == count * 2, "a node is full")
+    short.open()
+    eventually(lambda: scaled.states() == ["draining", "serving"], "the cooldown has passed")
+    futures += [client.submit(later) for _ in range(4)]
+    eventually(lambda: later.entered == 4, "all free slots are used")
+    assert len(scaled.decisions("recall")) == 1
+    long.open()
+    later.open()
+    client.gather(futures, 60)
+    scaled.await_zero()
+
+
+def test_a_failing_provider_is_named_to_the_program_and_in_an_alert(scaled, cluster, caplog):
+    scaled.start(scaled.commands() | {"start": ["sh", "-c", "echo quota exceeded >&2; exit 3"]})
+    future = cluster.client().submit(pow, 2, 3)
+    eventually(lambda: "quota exceeded" in caplog.text, "the program is told")
+    eventually(lambda: "scaling_fails" in cluster.verb("top").stdout, "the alert fires")
+    assert "quota exceeded" in str(cluster.listing("alerts"))
+    assert caplog.text.count("the pool cpu lacks workers") == 1
+    assert future.cancel()
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        (["--gres=lscratch:10"], "gpu:1,lscratch:10"),
+        (["--gres", "lscratch:10,nic:1", "--gres-flags=enforce-binding"], "gpu:1,lscratch:10,nic:1"),
+        (["--gres=lscratch:10,gpu:a100:1"], "lscratch:10,gpu:a100:1"),
+    ],
+)
+def test_sbatch_gets_one_list_of_generic_resources(scaled, cluster, options, expected):
+    told = cluster.directory / "told"
+    for name, line in [
+        ("sbatch", f'echo "$@" >{told}.new; mv {told}.new {told}'),
+        ("squeue", ""),
+        ("scancel", ""),
+    ]:
+        (cluster.directory / name).write_text(f"#!/bin/sh\n{line}\n")
+        (cluster.directory / name).chmod(0o755)
+    cluster.environment["PATH"] = f"{cluster.directory}:{os.environ['PATH']}"
+    scaled.start({"provider": "slurm", "min": 1, "resources": {"gpu": 1}, "sbatch_options": options})
+    eventually(told.exists, "a job is submitted")
+    words = told.read_text().split()
+    assert [word for word in words if word.partition("=")[0] == "--gres"] == [f"--gres={expected}"]
+
+
 def test_the_node_of_an_actor_that_cannot_move_stays(scaled, cluster):
     scaled.start({})
     client, gate = cluster.client(), Gate(cluster.directory / "gate")

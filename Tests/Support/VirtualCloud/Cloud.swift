@@ -75,6 +75,10 @@ package struct Cloud {
             for row in machines.indices where machines[row].worker.session == session {
                 (machines[row].worker.isDraining, machines[row].leavesAt) = (true, now + drainTime)
             }
+        case .pause(let session), .resume(let session):
+            for row in machines.indices where machines[row].worker.session == session {
+                machines[row].worker.isPaused = action == .pause(session)
+            }
         case .report(let decision): decisions.append(decision)
         }
         return nil

@@ -31,8 +31,33 @@ package struct SlurmProvider: NodeProvider {
             [
                 asking("cpu", per: 1_000, "--cpus-per-task=", unless: "--cpus-per-gpu"),
                 asking("memory", per: 1 << 20, "--mem=", unless: "--mem-per"),
-                asking("gpu", per: 1_000, "--gres=gpu:", unless: "--gpus", "-G"), options,
+                Self.merging(asking("gpu", per: 1_000, "gpu:", unless: "--gpus", "-G"), into: options),
             ].joined())
+    }
+
+    /// Adds the GPUs to the generic resources that the options ask for, unless these have GPUs. `sbatch`
+    /// reads only the last `--gres`, and `SBATCH_GRES` only if there is none.
+    private static func merging(_ gpus: [String], into options: [String]) -> [String] {
+        if gpus.isEmpty { return options }
+        var list = environmentVariable("SBATCH_GRES") ?? ""
+        var others: [String] = []
+        var rest = options[...]
+        while let option = rest.popFirst() {
+            if option == "--gres" {
+                list = rest.popFirst() ?? ""
+            } else if option.hasPrefix("--gres=") {
+                list = String(option.dropFirst("--gres=".count))
+            } else {
+                others.append(option)
+            }
+        }
+        let asked: [String] = list.split(separator: ",").map { String($0) }.filter { $0 != "none" }
+        let hasGPUs = asked.contains { (entry: String) -> Bool in
+            let words = entry.split { $0 == ":" || $0 == "/" || $0 == "=" }
+            return words.first { $0 != "gres" } == "gpu"
+        }
+        let merged = hasGPUs ? asked : gpus + asked
+        return ["--gres=" + merged.joined(separator: ",")] + others
     }
 
     package func start(_ node: NodeOrder) async throws {

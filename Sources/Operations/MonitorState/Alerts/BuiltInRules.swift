@@ -26,6 +26,10 @@ extension AlertRule {
             duration: 10 * .second, summary: "A backend is away",
             advice: "Its tasks wait or run elsewhere. See `isthmus backends` and the log of its worker."),
         AlertRule(
+            name: "scaling_fails", metric: "isthmus_scaling_failing", condition: .init(.value, above: 0),
+            summary: "A pool of the autoscaler cannot get the workers that it needs",
+            advice: "The autoscaler keeps trying. See `isthmus scaling`, the provider and the nodes' logs."),
+        AlertRule(
             name: "store_nearly_full", metric: "isthmus_store_used_ratio",
             condition: .init(.value, above: 0.9),
             duration: 10 * .second, summary: "An object store is nearly full",

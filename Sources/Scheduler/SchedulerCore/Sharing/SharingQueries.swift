@@ -90,6 +90,14 @@ extension Scheduler {
         return false
     }
 
+    /// Whether the worker has a task that ends by itself. A host only ends when its worker drains.
+    package func hasFiniteTask(_ worker: WorkerHandle) -> Bool {
+        guard workers.isCurrent(worker) else { return false }
+        var task = workers[worker.row].held.head
+        while task != .none, shared.isHost(task) { task = tasks[task].next }
+        return task != .none
+    }
+
     func explainReady(guest task: TaskRow) -> Explanation {
         let hosts = shared[groupOf: task].hosts.filter { isOpen($0) }
         if shared.isCall(task) { return .waitsForActor(hosts.first.map { tasks.handle($0) }) }

@@ -23,6 +23,8 @@ package struct PauseReasons: OptionSet, Hashable, Sendable, BitwiseCopyable {
     package static let failing = PauseReasons(rawValue: 1 << 3)
     /// The store does not know it yet, so the next scheduler would not ask it what it has run.
     package static let joining = PauseReasons(rawValue: 1 << 4)
+    /// The autoscaler will drain it when its tasks have ended, unless it is needed again before.
+    package static let surplus = PauseReasons(rawValue: 1 << 5)
 }
 
 package enum PauseEvent: Sendable, BitwiseCopyable {
@@ -32,7 +34,7 @@ package enum PauseEvent: Sendable, BitwiseCopyable {
     case stalled
 }
 
-/// A worker that is paused only because it is short of memory.
+/// A worker that is paused only because it is short of memory, or surplus.
 struct LastResort: BitwiseCopyable {
     let worker: WorkerRow
     var isStalled = false
@@ -68,7 +70,9 @@ extension Scheduler {
         case .stalled: resort.isStalled = true
         }
         placement.lastResorts.removeAll { $0.worker == worker }
-        if reasons == .shortOfMemory { placement.lastResorts.append(resort) }
+        if !reasons.isEmpty, reasons.isSubset(of: [.shortOfMemory, .surplus]) {
+            placement.lastResorts.append(resort)
+        }
         if reasons != before { placement.setPauses(reasons, of: worker) }
         guard before.isEmpty, !reasons.isEmpty else { return }
         var task = workers[worker].held.tail
@@ -104,9 +108,10 @@ extension Scheduler {
                 resort.isStalled || placement.isPausedEverywhere(requirement)
             else { continue }
             // No other worker has had room in this turn, so the usual rules choose this one or none.
+            let reasons = placement.members[Int(resort.worker)].pauses
             placement.setPauses([], of: resort.worker)
             let isPlaced = placeOne(lane, now: now, into: &actions)
-            placement.setPauses(.shortOfMemory, of: resort.worker)
+            placement.setPauses(reasons, of: resort.worker)
             if isPlaced { return true }
         }
         return false

@@ -2,6 +2,7 @@
 
 import ObjectStore
 package import SchedulerCore
+import SessionTransport
 package import TaskModel
 import Wire
 
@@ -14,6 +15,10 @@ package struct DemandSample: Sendable {
         package let needsSuccessor: Bool
         /// Whether it has an actor that cannot start again elsewhere.
         package let isPinned: Bool
+        /// Whether it has a task that ends by itself, unlike an actor.
+        package let hasFiniteTask: Bool
+        /// Whether `setSurplus` has paused it.
+        package let isSurplus: Bool
     }
 
     package let epoch: Epoch
@@ -50,10 +55,32 @@ extension SchedulerControl {
                     DemandSample.Member(
                         status: status, pool: pool,
                         needsSuccessor: status.store.map { !own.couldTake($0.report) } ?? false,
-                        isPinned: desk.core.hasImmovableActor(handle)))
+                        isPinned: desk.core.hasImmovableActor(handle),
+                        hasFiniteTask: desk.core.hasFiniteTask(handle),
+                        isSurplus: status.pauses.contains(.surplus)))
             }
             sample.demands = desk.catalog.placements.demands(of: pools, members: members, backlogs: backlogs)
             return .success(sample)
+        }
+    }
+
+    /// Pauses a worker that is not needed, or ends that pause.
+    package func setSurplus(_ isSurplus: Bool, worker id: SessionID) async throws(ControlError) {
+        try await ask { desk in .success(desk.sessions.watch.setSurplus(isSurplus, worker: id)) }
+    }
+
+    /// Shows a warning in the programs that have unfinished tasks. None gets the same one twice in a row.
+    package func warnWaitingClients(_ text: String) async throws(ControlError) {
+        try await ask { desk in
+            for client in desk.peers.allClients() where client.lastScalingWarning != text {
+                guard !client.isInsideTask, client.transport != nil,
+                    client.hello.fields["warnings"]?.flag == true,
+                    desk.core.snapshot(of: client.handle)?.unfinished ?? 0 > 0
+                else { continue }
+                client.lastScalingWarning = text
+                client.link.write(ServiceMessage(service: "warnings", Array(text.utf8)))
+            }
+            return .success(())
         }
     }
 

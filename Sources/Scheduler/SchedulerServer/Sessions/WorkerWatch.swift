@@ -76,6 +76,11 @@ final class WorkerWatch: Part {
         set(.suspected, to: suspects.contains(token), of: worker)
     }
 
+    func setSurplus(_ isSurplus: Bool, worker id: SessionID) {
+        guard let handle = core.worker(id) else { return }
+        absorb(.pause(handle, isSurplus ? .began(.surplus) : .ended(.surplus)))
+    }
+
     private func set(_ reason: PauseReasons, to holds: Bool, of worker: WorkerPeer) {
         guard !worker.isDraining, core.pauses(of: worker.handle).contains(reason) != holds else { return }
         absorb(.pause(worker.handle, holds ? .began(reason) : .ended(reason)))
@@ -89,10 +94,12 @@ final class WorkerWatch: Part {
 extension PauseReasons {
     /// As in listings.
     package var texts: [String] {
-        (contains(.shortOfMemory) ? ["short of memory"] : [])
-            + (contains(.suspected) ? ["suspected by gossip"] : []) + (contains(.silent) ? ["silent"] : [])
-            + (contains(.failing) ? ["unable to start executors"] : [])
-            + (contains(.joining) ? ["not stored yet"] : [])
+        let all: [(reason: PauseReasons, text: String)] = [
+            (.shortOfMemory, "short of memory"), (.suspected, "suspected by gossip"), (.silent, "silent"),
+            (.failing, "unable to start executors"), (.joining, "not stored yet"),
+            (.surplus, "not needed by the autoscaler"),
+        ]
+        return all.filter { contains($0.reason) }.map(\.text)
     }
 
     /// For a task that `workers` could run. These are the reasons of the first paused one.

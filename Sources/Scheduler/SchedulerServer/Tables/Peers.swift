@@ -94,6 +94,7 @@ final class ClientPeer {
     var isLasting: Bool { isDurable || batch != nil }
     var isLoggedWithoutLineage = false
     var isWarnedOfChangedValue = false
+    var lastScalingWarning: String?
     /// Whether it was ever allowed to call an actor directly.
     var hasDirectOffer = false
     var lastDirectCall: UInt64 = 0

@@ -74,6 +74,53 @@ import VirtualCloud
         #expect(cloud.machines.map(\.worker.isDraining) == [true, false, true])
     }
 
+    /// Two nodes of three slots, each with one long task, of which the cooldown has left one in service.
+    private func shrunkWithLongTasks() -> Cloud {
+        var cloud = makeCloud(pool(0...2))
+        cloud.run(100, tasks(6, perNode: [3]))
+        for row in 0..<2 {
+            cloud.machines[row].worker.tasks = 1
+            cloud.machines[row].worker.hasFiniteTask = true
+        }
+        cloud.run(2_000, tasks(2, perNode: [3]))
+        #expect(cloud.machines.map(\.worker.isPaused) == [false, true])
+        return cloud
+    }
+
+    @Test func aDrainingNodeWithTasksIsCalledBack() {
+        var cloud = shrunkWithLongTasks()
+        cloud.run(10, tasks(6, perNode: [3]))
+        #expect(cloud.machines.map(\.worker.isPaused) == [false, false])
+        #expect(cloud.serving == 2 && cloud.starts == 2)
+        #expect(cloud.decisions.last?.kind == .recall)
+    }
+
+    @Test func aPausedNodeLeavesAfterItsLastTask() {
+        var cloud = shrunkWithLongTasks()
+        cloud.machines[1].worker.hasFiniteTask = false
+        cloud.run(50, tasks(1, perNode: [3]))
+        #expect(cloud.sizes == [1] && cloud.interruptions == 0)
+    }
+
+    @Test func aNewLeaderResumesAPausedNode() {
+        var cloud = shrunkWithLongTasks()
+        cloud.changeLeader()
+        cloud.run(30, tasks(6, perNode: [3]))
+        #expect(cloud.machines.map(\.worker.isPaused) == [false, false])
+    }
+
+    @Test func aPoolNamesItsFailureWhileItLacksNodes() {
+        var cloud = makeCloud(pool(0...1)) { $0.pools[0].startTimeout = 100 }
+        cloud.startTimes = [.infinity]
+        cloud.run(50, tasks(1))
+        #expect(cloud.scaler.snapshot()[0].failure == nil)
+        cloud.run(100, tasks(1))
+        #expect(cloud.scaler.snapshot()[0].failure?.hasPrefix("a node did not join within") == true)
+        cloud.startTimes = [10]
+        cloud.run(300, tasks(1))
+        #expect(cloud.serving == 1 && cloud.scaler.snapshot()[0].failure == nil)
+    }
+
     @Test func aNodeThatCannotReachTheNewLeaderIsReplaced() {
         var cloud = makeCloud(pool(1...1)) { $0.pools[0].adoptionTimeout = 15 }
         cloud.run(100)
