@@ -61,8 +61,11 @@ extension WorkerStateMachine {
             let index = heads[kind]
             heads[kind] = attempts[index].next
             idle -= 1
-            if let number = idleSlot(for: index) ?? slotJoining(processFor: index, into: &actions) {
-                send(index, to: number, now: now, into: &actions)
+            let number = idleSlot(for: index) ?? slotJoining(processFor: index, into: &actions)
+            let chosen = number.flatMap { slots[$0].executor(kind) }
+            let areDevicesFree = freeDevices(for: index, in: chosen, into: &actions)
+            if let number {
+                if areDevicesFree { send(index, to: number, now: now, into: &actions) }
             } else {
                 unsuited[kind] += 1
             }

@@ -86,6 +86,7 @@ struct Attempt: Sendable, BitwiseCopyable {
     var isCounted = false
     /// Which processes may run it; see `Affinity.swift`.
     var affinity = Affinity()
+    var deviceShare = AttemptOrder.wholeDevice
     /// How many more urgent attempts have overtaken it.
     var overtaken: UInt8 = 0
     /// Whether it may be part of a batch; see `Batches.swift`.
@@ -163,6 +164,7 @@ struct AttemptTable: ~Copyable {
         attempt.rank = order.rank
         attempt.affinity = Affinity(
             devices: order.devices, owner: order.owner, environment: order.environment)
+        attempt.deviceShare = order.deviceShare
         attempt.isCounted = order.isCounted
         attempt.suitsBatch = order.suitsBatch
         if order.isCounted { counted += 1 }

@@ -15,6 +15,8 @@ package struct AttemptOrder: Sendable, BitwiseCopyable {
     package var rank: Int8
     /// The devices that are assigned to it, as a bit set.
     package var devices: UInt64
+    /// How much it has of each of these devices, in thousandths.
+    package var deviceShare = AttemptOrder.wholeDevice
     /// If set, its process runs only attempts of the same owner.
     package var owner: ExecutorOwner?
     /// Whether it takes more than a slot and one cpu, or this worker has fewer cpus than slots.
@@ -29,6 +31,8 @@ package struct AttemptOrder: Sendable, BitwiseCopyable {
     package var environment = EnvironmentID.own
     /// Whether its outcome may wait for others; see `Batches.swift`.
     package var mayGather = false
+
+    package static var wholeDevice: UInt16 { 1_000 }
 
     package init(
         id: AttemptID, function: FunctionRow, kind: ExecutorKind, timeout: Interval?, grace: Interval,

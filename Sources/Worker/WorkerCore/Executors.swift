@@ -40,6 +40,8 @@ struct Executor: Sendable, BitwiseCopyable {
     var initializing: SessionID?
     /// What all attempts that this process has received have in common; nil before the first attempt.
     var affinity: Affinity?
+    /// That of its last attempt; see `DeviceHolders.swift`.
+    var deviceShare = AttemptOrder.wholeDevice
     var environment = EnvironmentID.own
     /// Whether it ran more than one attempt when it was killed.
     var wasCrowded = false

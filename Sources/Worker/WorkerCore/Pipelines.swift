@@ -29,6 +29,7 @@ extension WorkerStateMachine {
         attempts.append(index, to: &slots[number].pipeline)
         if isFirst { executors[seat.executor.int].busy += 1 }
         executors[seat.executor.int].affinity = attempts[index].affinity
+        executors[seat.executor.int].deviceShare = attempts[index].deviceShare
         if attempts[index].isHost, isActor(index) { executors[seat.executor.int].endsWhenIdle = true }
         actions.append(.send(attempts.handle(index), to: seat, devices: attempts[index].affinity.devices))
     }

@@ -72,6 +72,8 @@ package final class WorkerLoop {
     let environments: SessionEnvironments
     /// An actor with the option `actor_code`, from the message about it until its attempt arrives.
     var nextActor: (id: TaskID, code: UInt64)?
+    /// A task with a part of a GPU, in thousandths, from the message about it until its attempt arrives.
+    var nextDeviceShare: (id: TaskID, share: UInt16)?
     var now = MonotonicClock.now
 
     init(
@@ -89,6 +91,9 @@ package final class WorkerLoop {
         }
         guard configuration.devices.count <= Limits.devicesPerWorkerMax else {
             throw WorkerError("A worker has at most \(Limits.devicesPerWorkerMax) gpus.")
+        }
+        if let why = Devices.whyUnusable(together: configuration.devices) {
+            logger.warning("tasks that get gpus of both forms will fail: \(why)")
         }
         executors = try ExecutorPool(configuration, logger: logger, simulation: simulation)
         self.simulation = simulation

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import atexit
+import fcntl
 import json
 import os
 import random
+import sys
+import time
 from collections import defaultdict
 from pathlib import Path
 from typing import Any
@@ -80,11 +84,60 @@ def test_executors_are_replaced_when_their_gpus_change(cluster: Cluster, tmp_pat
 
 def test_gpu_numbers_refer_to_the_visible_devices_of_the_worker(cluster: Cluster) -> None:
     cluster.scheduler()
-    cluster.environment["CUDA_VISIBLE_DEVICES"] = "4,GPU-6a2f,7"
+    cluster.environment["CUDA_VISIBLE_DEVICES"] = "4,5,7"
     cluster.worker("--gpus", "2,1")
     client = cluster.client().options(resources={"gpu": 2})
-    assert client.submit(isthmus.get_devices).result(60) == ["7", "GPU-6a2f"]
-    assert client.submit(os.getenv, "HIP_VISIBLE_DEVICES").result(60) == "7,GPU-6a2f"
+    assert client.submit(isthmus.get_devices).result(60) == ["7", "5"]
+    assert client.submit(os.getenv, "HIP_VISIBLE_DEVICES").result(60) == "7,5"
+
+
+def test_a_task_gets_no_list_that_libraries_would_cut(cluster: Cluster) -> None:
+    cluster.scheduler()
+    cluster.worker("--gpus", "0,2,GPU-6a2f")
+    client = cluster.client()
+    assert client.options(resources={"gpu": 2}).submit(isthmus.get_devices).result(60) == ["0", "2"]
+    error = client.options(resources={"gpu": 3}).submit(isthmus.get_devices).exception(60)
+    assert "0,2,GPU-6a2f are named partly by number and partly by id" in str(error)
+    assert "tasks that get gpus of both forms will fail" in cluster.log("worker")
+
+
+def test_an_idle_executor_ends_before_another_gets_its_gpu(cluster: Cluster, tmp_path: Path) -> None:
+    def hold() -> int:
+        """Keeps the devices until the process has ended, which takes longer than an executor keeps its slot."""
+        held = sys.__dict__.setdefault("held_devices", {})
+        for name in set(isthmus.get_devices()) - held.keys():
+            held[name] = os.open(tmp_path / name, os.O_CREAT | os.O_RDWR)
+            fcntl.flock(held[name], fcntl.LOCK_EX | fcntl.LOCK_NB)
+            atexit.register(time.sleep, 0.3)
+        return os.getpid()
+
+    cluster.scheduler()
+    cluster.worker("--gpus", "2", slots=3)
+    first, second = cluster.client(), cluster.client(env={"OTHER": "1"})
+    turns = [(first, 1), (first, 1), (first, 2), (second, 2), (first, 0.5), (second, 1)]
+    pids = [client.options(resources={"gpu": gpus}).submit(hold).result(60) for client, gpus in turns]
+    assert pids[0] == pids[1]
+    assert len(set(pids)) == 5
+
+
+def test_executors_whose_shares_fit_together_stay(cluster: Cluster) -> None:
+    cluster.scheduler()
+    cluster.worker("--gpus", "1", slots=2)
+    views = [cluster.client(env={"NAME": name}).options(resources={"gpu": 0.5}) for name in "ab"]
+    pids = [view.submit(os.getpid).result(60) for view in views * 2]
+    assert pids[:2] == pids[2:]
+
+
+def test_the_env_of_a_client_does_not_override_the_assignment(
+    cluster: Cluster, caplog: pytest.LogCaptureFixture
+) -> None:
+    cluster.scheduler()
+    cluster.worker("--gpus", "4,")
+    client = cluster.client(env={"CUDA_VISIBLE_DEVICES": "2,3"})
+    for gpus, listed in [(0, ""), (1, "4"), (1, "4")]:
+        view = client.options(resources={"gpu": gpus})
+        assert view.submit(os.getenv, "CUDA_VISIBLE_DEVICES").result(60) == listed
+    assert "CUDA_VISIBLE_DEVICES in env has no effect on workers that offer GPUs" in caplog.text
 
 
 @pytest.mark.parametrize(

@@ -182,6 +182,12 @@ def test_a_remote_function_keeps_its_options(plain: Client, engine: Engine, ray:
         plain.submit(read.options(accelerator_type="A100"))
 
 
+@pytest.mark.engines("native", "ray")
+def test_max_calls_limits_the_calls_of_a_process(plain: Client, ray: Any) -> None:
+    once = ray.remote(max_calls=1)(lambda _: os.getpid())
+    assert len(set(plain.map(once, range(3), timeout=SECONDS))) == 3
+
+
 @pytest.mark.engines("ray")
 def test_ray_reserves_the_resources_of_a_remote_function(plain: Client, ray: Any) -> None:
     @ray.remote(num_gpus=1, resources={"licence": 1})

@@ -168,6 +168,28 @@ def test_tasks_of_ray_have_the_folder_and_variables_and_do_not_wait_for_declared
     ]
 
 
+DEVICES = """
+import json, os, warnings, ray
+
+os.environ["CUDA_VISIBLE_DEVICES"] = "2,3"
+with warnings.catch_warnings(record=True) as caught:
+    ray.init()
+is_told = any("applies only to this driver" in str(one.message) for one in caught)
+
+@ray.remote
+class Actor:
+    def listed(self):
+        return os.environ.get("CUDA_VISIBLE_DEVICES", "")
+
+print(json.dumps([ray.get(Actor.remote().listed.remote()), is_told]))
+"""
+
+
+@ray_only
+def test_actors_of_ray_do_not_get_the_devices_of_their_driver(driving):
+    assert run(driving, DEVICES) == ["", True]
+
+
 # Ray Serve works like this: the actor of the first job makes the replicas of all later ones.
 DEPLOY = """
 import json, os, sys, ray

@@ -90,7 +90,8 @@ class Client(ClosableView):
         working_dir: a folder to send to the workers. Tasks run in the copy, and can import from it.
         packages: requirements or requirements files that workers install with uv for this client's tasks.
         project: a `pyproject.toml` whose dependencies the workers install, at the versions in its `uv.lock`.
-        env: environment variables for this client's Python tasks.
+        env: environment variables for this client's Python tasks. A worker that offers GPUs ignores
+            `CUDA_VISIBLE_DEVICES` and `HIP_VISIBLE_DEVICES` among them.
         max_tasks_per_child: after this many tasks of this client, a Python executor is replaced.
         name: the name of this client in listings. If the session is durable, the scheduler keeps its tasks
             and results as a batch with this name, even after the client has ended; see `attach`.
@@ -155,6 +156,8 @@ class Client(ClosableView):
         check_text("the name of a client", str(name))
         tenant = tenant_at(address)
         shipment = shipment_of(py_modules, working_dir, env, max_tasks_per_child, tenant, packages, project)
+        if address is not None:
+            _arguments.warn_of_gpu_variables(env)
         cluster, folder = None, None
         loaded = read_keys(keys) if keys is not None else None
         if address is None:

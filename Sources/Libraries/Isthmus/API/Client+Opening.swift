@@ -120,6 +120,13 @@ extension Client.Configuration {
 
     /// Reads the code, so that a mistake in it is found before a cluster is started.
     fileprivate func settings() throws(IsthmusError) -> ClientSettings {
+        for name in ["CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"]
+        where address != nil && environment[name] != nil {
+            let text =
+                "\(name) in `environment` has no effect on workers that offer GPUs: each task sees the GPUs "
+                + "that were assigned to it. Ask for them in the option `resources`"
+            (logger ?? Logger(label: "isthmus")).warning("\(text)")
+        }
         let shipment = try Shipment(
             pythonModules, workingDirectory, PythonLogRecord.environment(environment, for: logger),
             maxTasks: maxTasksPerChild, packages: packages, project: project, moduleFolder: moduleFolder)

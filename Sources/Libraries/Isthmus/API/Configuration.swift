@@ -75,7 +75,8 @@ extension Client {
         var moduleFolder: String?
         /// A folder that is sent likewise. Python tasks run in the copy and import from it.
         public var workingDirectory: String?
-        /// Environment variables for this client's Python tasks.
+        /// Environment variables for this client's Python tasks. A worker that offers GPUs ignores
+        /// `CUDA_VISIBLE_DEVICES` and `HIP_VISIBLE_DEVICES` among them.
         public var environment: [String: String] = [:]
         /// After this many tasks of this client, a Python executor is replaced.
         public var maxTasksPerChild: Int?

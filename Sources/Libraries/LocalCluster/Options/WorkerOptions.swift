@@ -53,8 +53,8 @@ package struct WorkerOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Gpus that tasks are given: how many, or their names joined by commas (0,2,GPU-6a2f), or all. "
-                + "Where CUDA_VISIBLE_DEVICES is set, numbers are places in it.", valueName: "devices"))
+            "Gpus that tasks are given: how many, their numbers (0,2), their ids (GPU-6a2f,GPU-91c0), or "
+                + "all. Where CUDA_VISIBLE_DEVICES is set, numbers are places in it.", valueName: "devices"))
     var gpus: String?
 
     @Option(

@@ -175,4 +175,11 @@ extension Scheduler {
         guard tasks.isCurrent(task), !demands.isPlain(tasks[task.row].requirement) else { return 0 }
         return placement.devices.devices(of: task.row)
     }
+
+    /// The thousandths of a GPU that the task asks for; nil unless it asks for a part of one.
+    package func deviceShare(of task: TaskHandle) -> UInt64? {
+        guard tasks.isCurrent(task) else { return nil }
+        let asked = demands.resources(tasks[task.row].requirement)[Resources.gpu]
+        return asked > 0 && asked < DeviceBank.whole ? asked : nil
+    }
 }

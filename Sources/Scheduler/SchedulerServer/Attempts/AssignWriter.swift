@@ -78,6 +78,10 @@ final class AssignWriter: Part {
             let text = "\(entry.id) \(code)"
             worker.link.write(ServiceMessage(service: ledger.actors.service.name, Array(text.utf8)))
         }
+        if assignment.devices != 0, worker.about.isNative, let share = core.deviceShare(of: task) {
+            // Workers of earlier releases have to ignore this too.
+            worker.link.write(ServiceMessage(service: "gpus", Array("\(entry.id) \(share)".utf8)))
+        }
         let isWhole =
             worker.store != nil
             && (client.hasEnqueuedJobs

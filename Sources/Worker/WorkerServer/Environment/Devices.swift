@@ -3,6 +3,9 @@ import TaskModel
 
 /// GPUs, identified as libraries do it: by number, or by an id such as `GPU-6a2f…`.
 package enum Devices {
+    /// Its messages name the task whose attempt comes next, and its part of a GPU in thousandths.
+    static let service = "gpus"
+
     /// Parses the value of `--gpus`. If the worker's own environment lists GPUs, only those can be used, and
     /// a number is an index into that list, as it is for any other program.
     ///
@@ -32,7 +35,7 @@ package enum Devices {
             let places = text.split(separator: ",", omittingEmptySubsequences: false)
                 .map { $0.filter { !$0.isWhitespace } }
             guard places[0] != "", !places.dropLast().contains("") else {
-                throw WorkerError("a name is empty; join names by single commas, as in 0,2,GPU-6a2f")
+                throw WorkerError("a name is empty; join names by single commas, as in 0,2,3")
             }
             names = try entries(text).map { word throws(WorkerError) in
                 guard let number = Int(word) else { return word }
@@ -73,6 +76,8 @@ package enum Devices {
     /// The environment of an executor before its first attempt. It contains no devices, so that no task uses
     /// any without asking. HIP treats an empty list like a missing one, and -1 as no device.
     static let none = ["CUDA_VISIBLE_DEVICES=", "HIP_VISIBLE_DEVICES=-1"]
+    /// Tells a Python executor that the worker assigns devices, so that no client may choose them.
+    static let assigned = "ISTHMUS_ASSIGNS_GPUS=1"
 
     static func isListed(_ variable: String) -> Bool {
         variable.hasPrefix("CUDA_VISIBLE_DEVICES=") || variable.hasPrefix("HIP_VISIBLE_DEVICES=")
@@ -80,6 +85,17 @@ package enum Devices {
 
     /// The names of an attempt's devices, in the format of `CUDA_VISIBLE_DEVICES`.
     static func list(_ devices: UInt64, of names: [String]) -> String {
-        names.indices.filter { devices & 1 << UInt64($0) != 0 }.map { names[$0] }.joined(separator: ",")
+        Self.names(devices, of: names).joined(separator: ",")
+    }
+
+    static func names(_ devices: UInt64, of names: [String]) -> [String] {
+        names.indices.filter { devices & 1 << UInt64($0) != 0 }.map { names[$0] }
+    }
+
+    /// Nil unless the names mix numbers and ids. PyTorch ignores such a list from the first change of form.
+    static func whyUnusable(together names: [String]) -> String? {
+        guard Set(names.map { Int($0) == nil }).count > 1 else { return nil }
+        return "the gpus \(names.joined(separator: ",")) are named partly by number and partly by id, so "
+            + "libraries would see only some of them; name all in one way in --gpus or CUDA_VISIBLE_DEVICES"
     }
 }

@@ -43,8 +43,9 @@ struct ExecutorCommandLine: Sendable {
             let head = "ISTHMUS_GANG_PORTS="
             environment = environment.filter { !$0.hasPrefix(head) } + [head + ports]
         }
+        environment.removeAll { $0 == Devices.assigned }
         if !configuration.devices.isEmpty {
-            environment = environment.filter { !Devices.isListed($0) } + Devices.none
+            environment = environment.filter { !Devices.isListed($0) } + Devices.none + [Devices.assigned]
         }
         if configuration.python != nil || configuration.commands, !isExecutable(configuration.executor) {
             throw WorkerError(

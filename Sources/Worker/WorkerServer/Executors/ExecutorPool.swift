@@ -221,7 +221,10 @@ final class ExecutorPool {
         for case let process? in processes where process.detachAt <= now {
             process.detachAt = .distantFuture
             guard process.status == nil, core.occupiesSlot(process.index) else { continue }
-            guard detached.count < Limits.detachedExecutorsMax else { continue }
+            // Its devices are only free when it has really ended.
+            guard detached.count < Limits.detachedExecutorsMax, !core.holdsDevices(process.index) else {
+                continue
+            }
             process.isDetached = true
             detached.append(process)
             processes[process.index.int] = nil

@@ -18,6 +18,12 @@ extension WorkerLoop {
                 attempt, .lost, .unservable,
                 "This worker has \(configuration.devices.count) gpus, and was told to use others.")
         }
+        if assignment.devices.nonzeroBitCount > 1,
+            let why = Devices.whyUnusable(
+                together: Devices.names(assignment.devices, of: configuration.devices))
+        {
+            return link.conclude(attempt, .lost, .unservable, "On worker \(configuration.name), \(why).")
+        }
         if let words = definitions.whyBroken(attempt.task.session, assignment.kind, now: now) {
             return link.conclude(attempt, .lost, .initializerFailed, words)
         }
@@ -38,6 +44,9 @@ extension WorkerLoop {
             assigned.code = actor.code
             // A process that has run tasks may have imported earlier code, or have cached other weights.
             assigned.order.owner = .task(actor.id)
+        }
+        if let part = nextDeviceShare.take(), part.id == attempt.task {
+            assigned.order.deviceShare = part.share
         }
         try clear(assigned)
     }

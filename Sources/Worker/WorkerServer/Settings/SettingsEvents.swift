@@ -92,6 +92,7 @@ extension ExecutorCommandLine {
             guard let name = String(validating: name, as: UTF8.self), !name.hasPrefix("ISTHMUS_") else {
                 continue
             }
+            if Devices.isListed(name + "="), environment.contains(Devices.assigned) { continue }
             changes[name] = String(validating: value, as: UTF8.self)
         }
         // The executor still has to find its own libraries. Relative folders begin in the working folder.

@@ -122,6 +122,7 @@ struct ScenarioWorld: ~Copyable {
             isCounted: command.has("counted"),
             predecessor: try command.value("behind").map { try id($0) })
         order.mayGather = command.has("gather")
+        if let share = command.number("share") { order.deviceShare = UInt16(share) }
         guard let handle = core.admit(order) else { throw ScenarioError("\(name) is held already") }
         names[handle] = name
     }

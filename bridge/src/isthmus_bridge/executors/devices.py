@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import os
 
-__all__ = ["VARIABLES", "current", "use"]
+from isthmus_bridge.base.gpus import VARIABLES
 
-VARIABLES = ("CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES")
-"""`ROCR_VISIBLE_DEVICES` is not set. HIP numbers only the devices that it leaves, so both would select."""
+__all__ = ["VARIABLES", "current", "use"]
 
 _current: tuple[str, ...] = ()
 

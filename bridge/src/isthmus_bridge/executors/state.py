@@ -45,7 +45,7 @@ _STREAMS = (
     ("<stderr>", "w", "backslashreplace"),
 )
 _UNBUFFERED = bool(os.environ.get("PYTHONUNBUFFERED"))
-_USED_UP = "it has run the max_tasks_per_child of a client"
+_USED_UP = "it has run the max_tasks_per_child of a client, or the max_calls of a function"
 _FIRST_KEPT = 200
 """Copies of descriptors have numbers above those that a program might use and close explicitly."""
 
@@ -96,6 +96,12 @@ def keep_for_session() -> None:
         _keepers[0].end_setup(running[0])
         # This records a change, since the one for `max_tasks_per_child` was just forgotten.
         os.umask(_keepers[0].current.mask)
+
+
+def end_after_task() -> None:
+    """Let the worker replace this executor when the running task has ended, unless tasks share it."""
+    if _isthmus.running() and not hosts_actor and not hosts_tasks:
+        _keepers[0].use_up()
 
 
 def move_to_new_process(why: str) -> NoReturn:
@@ -188,9 +194,13 @@ class Keeper:
         if tenant is not None and tenant.tasks_left is not None:
             tenant.tasks_left -= 1
             if tenant.tasks_left <= 0:
-                self._is_used_up = True
-                # This records a change, so `restore` is called when the task has ended.
-                os.umask(self.current.mask)
+                self.use_up()
+
+    def use_up(self) -> None:
+        """The running task is the last one of this process."""
+        self._is_used_up = True
+        # This records a change, so `restore` is called when the task has ended.
+        os.umask(self.current.mask)
 
     def forget_session(self, session: int) -> None:
         """Drop the baseline of a session that has ended."""

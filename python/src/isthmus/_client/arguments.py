@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import getpass
+import logging
 import os
 import platform
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, TypeAlias, get_args
 
 import cloudpickle
 
-from isthmus_bridge.base import oldest
+from isthmus_bridge.base import gpus, oldest
 
 from .._base import limits
 from .._base.durations import checked_seconds
@@ -103,6 +104,17 @@ def checked_times(timeout: object, lease: object) -> tuple[Timeout, float | None
             f"lease must be between {limits.LEASE_SECONDS_MIN:g} and {limits.LEASE_SECONDS_MAX:.0f} seconds"
         )
     return "auto" if timeout == "auto" else seconds, lease
+
+
+def warn_of_gpu_variables(env: Mapping[str, str] | None) -> None:
+    """Only a running cluster can have workers that offer GPUs."""
+    for name in gpus.VARIABLES:
+        if env and name in env:
+            logging.getLogger("isthmus").warning(
+                "%s in env has no effect on workers that offer GPUs: each task sees the GPUs that were "
+                'assigned to it. Ask for them with resources={"gpu": 1}',
+                name,
+            )
 
 
 def check_renewal(renew_session: object, address: str | None) -> None:

@@ -22,7 +22,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.backends import demands
-from isthmus_bridge.backends.base import BackendError, Options
+from isthmus_bridge.backends.base import BackendError, Call, Options
 from isthmus_bridge.backends.carrying import carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
@@ -78,7 +78,7 @@ class RayBackend(GroupingBackend):
 
     stops_running = True
     keeps_values = True
-    option_names = ("runtime_env", "scheduling_strategy")
+    option_names = ("runtime_env", "scheduling_strategy", "max_calls")
     # A task that passes Ray's client server costs several times as much as one of a driver.
     group_seconds = 0.2
 
@@ -99,6 +99,8 @@ class RayBackend(GroupingBackend):
         On a busy machine, a cluster that was just started may answer only the second or third try.
         """
         self._function: Any = None
+        self._with_max_calls: Callable[[int], Any] = lambda _: None
+        """Ray takes this option only where a remote function is defined."""
         self._run: Any = None
         """The function with the options of the address."""
         self._machines: list[dict[str, float]] = []
@@ -159,6 +161,7 @@ class RayBackend(GroupingBackend):
         self._client.log_client.disable_logs()
         self._upload()
         self._function = ray.remote(task.function())
+        self._with_max_calls = cache(lambda most: ray.remote(max_calls=most)(task.function()))
         self._run = self._function.options(**self._how)
         self._package = ray.put(tuple(carried()))
         self._for_drivers = cache(partial(adapter.environment, address, is_own=self._address is None))
@@ -261,7 +264,13 @@ class RayBackend(GroupingBackend):
         asked = dict(options.resources)
         how = {argument: asked.pop(name) for name, argument in _ARGUMENTS.items() if name in asked}
         how["resources"] = self._how.get("resources", {}) | asked
-        return self._function.options(**self._how | how | options.engine())
+        how = self._how | how | options.engine()
+        most = how.pop("max_calls", 0)
+        return (self._with_max_calls(most) if most else self._function).options(**how)
+
+    def _goes_alone(self, call: Call) -> bool:
+        # Ray counts a group as one call.
+        return '"max_calls"' in (call.options.engine_json or "") or super()._goes_alone(call)
 
     def watch(self) -> None:
         now = time.monotonic()

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import os
+import sys
+from collections import Counter
 from functools import partial
 from typing import Any
 
+from isthmus_bridge.base import gpus
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.engines.ray.private_names import RAY
 
 __all__ = ["Body", "call_method"]
+
+_calls: Counter[str] = Counter()
+"""How often this executor has run each function that has a `max_calls`."""
 
 
 class Body(partial):  # type: ignore[type-arg]
@@ -17,6 +23,8 @@ class Body(partial):  # type: ignore[type-arg]
 
     variables: tuple[tuple[str, str], ...] = ()
     """Those of its `runtime_env`, unless Ray sets them."""
+    max_calls = 0
+    """After so many calls of the function, an executor is replaced; 0 for never."""
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call it. Outside of Ray, its first use of Ray would start a cluster that is open to the network."""
@@ -27,7 +35,9 @@ class Body(partial):  # type: ignore[type-arg]
                 os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"
             else:
                 hook.enable_auto_connect = False
-        os.environ.update(self.variables)
+        os.environ.update(gpus.permitted(dict(self.variables)))
+        if self.max_calls and "_isthmus" in sys.modules:
+            self._count_call()
         try:
             return super().__call__(*args, **kwargs)
         except Exception as error:
@@ -35,6 +45,14 @@ class Body(partial):  # type: ignore[type-arg]
                 # Ray's own advice is `ray.init()`, which would start that cluster.
                 raise type(error)('this task runs outside of Ray: give it the option drives="ray"') from error
             raise
+
+    def _count_call(self) -> None:
+        from isthmus_bridge.executors import state
+
+        name = f"{self.func.__module__}:{getattr(self.func, '__qualname__', '')}"
+        _calls[name] += 1
+        if _calls[name] >= self.max_calls:
+            state.end_after_task()
 
 
 def call_method(method: Any, /, *args: Any, **kwargs: Any) -> Any:

@@ -11,6 +11,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Final
 
+from isthmus_bridge.base import gpus
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime.log_records import LEVEL_VARIABLE, root_level
 from isthmus_bridge.runtime.shipping import folders, modules
@@ -140,6 +141,7 @@ def set_up(
         folder: where the files belong, below `folders.ROOT`. Only the worker gives it, in a call of its own
             that says that the setups are complete.
     """
+    env = gpus.permitted(env or {})
     if "_isthmus" not in sys.modules:
         _set_up_engine(bool(files) or has_working_dir or packages_need_a_newer_worker, env)
         return
@@ -162,7 +164,7 @@ def set_up(
     programs = set(executable)
     tenant.files |= {name: (bytes(content), name in programs) for name, content in (files or {}).items()}
     tenant.has_working_dir |= has_working_dir
-    tenant.env |= env or {}
+    tenant.env |= env
     tenant.tasks_left = max_tasks or tenant.tasks_left
     tenant.restarts |= {pair[0]: pair[1] for pair in inherited} | {tenant.session: restart}
 

@@ -36,9 +36,8 @@ def task(
     """
     remote, given = _opened(remote, "func_cls")
     body = Body(RAY.function_of(remote), *args, **kwargs)
-    if given.get("num_gpus") and given.get("max_calls") == 1:
-        # Ray has added it.
-        del given["max_calls"]
+    # Ray makes it 1 for a function with GPUs, so that its process frees them.
+    body.max_calls = given.pop("max_calls", 0)
     # One future has all values.
     given.pop("num_returns", None)
     own: dict[str, Any] = {"name": given.pop("name", None)}
@@ -51,9 +50,9 @@ def task(
     why = obstacle(engine, "ray", asked)
     if not why:
         asked = tied_to("ray", asked)
-        if environment := given.pop("runtime_env", None):
-            both = {"runtime_env": dict(environment)} | json.loads(asked.backend_options or "{}")
-            asked = replace(asked, backend_options=both)
+        for_ray = {"runtime_env": dict(given.pop("runtime_env", {})), "max_calls": body.max_calls}
+        if for_ray := {name: value for name, value in for_ray.items() if value}:
+            asked = replace(asked, backend_options=for_ray | json.loads(asked.backend_options or "{}"))
     elif given.get("runtime_env") and asked.is_concurrent:
         raise ValueError(
             f"{function_name(body)} has a runtime_env, so it cannot share a process: no concurrency"

@@ -26,6 +26,11 @@ from isthmus_bridge.runtime import path_order
 __all__ = ["runtime_env"]
 
 _OF_THE_DRIVER: Final = frozenset({"PYTHONPATH", "RAY_ADDRESS", "RAY_CLIENT_MODE"})
+_OF_DEVICES: Final = frozenset({
+    "ASCEND_RT_VISIBLE_DEVICES", "CUDA_VISIBLE_DEVICES", "HABANA_VISIBLE_MODULES", "HIP_VISIBLE_DEVICES",
+    "NEURON_RT_VISIBLE_CORES", "ONEAPI_DEVICE_SELECTOR", "ROCR_VISIBLE_DEVICES", "TPU_VISIBLE_CHIPS",
+})  # fmt: skip
+"""Ray sets these to the devices that it assigns. In a `runtime_env`, they would override that."""
 _DOLLAR: Final = "$${ISTHMUS_NEVER_SET}"
 """Ray expands the variables in a value, and then drops the unknown ones. That leaves a plain `$` of this."""
 
@@ -38,6 +43,14 @@ def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -
         for name, value in current.changed_variables().items()
         if name not in _OF_THE_DRIVER
     }
+    for name in sorted(variables.keys() & _OF_DEVICES):
+        del variables[name]
+        warnings.warn(
+            f"{name} applies only to this driver. Tasks and actors see the devices that Ray assigns to them, "
+            "as for num_gpus",
+            RuntimeWarning,
+            stacklevel=3,
+        )
     # Ray refuses values that are no texts.
     plain = {name: value for name, value in own.items() if isinstance(value, str) and "$" not in value}
     known = {name: value for name, value in variables.items() if name not in own} | plain

@@ -1,0 +1,32 @@
+"""Whoever assigns GPUs to tasks also sets the variables that select them. A program's own values give way."""
+
+from __future__ import annotations
+
+import os
+import sys
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+__all__ = ["VARIABLES", "permitted"]
+
+VARIABLES: Final = ("CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES")
+"""`ROCR_VISIBLE_DEVICES` is not set. HIP numbers only the devices that it leaves, so both would select."""
+
+# Read once, because the environment of a session must not change it.
+_IS_WORKER_ASSIGNING: Final = os.environ.get("ISTHMUS_ASSIGNS_GPUS") == "1"
+
+
+def permitted(variables: Mapping[str, str]) -> dict[str, str]:
+    """The variables that a program may set in this process."""
+    if variables.keys().isdisjoint(VARIABLES) or not (_IS_WORKER_ASSIGNING or _has_gpus_of_ray()):
+        return dict(variables)
+    return {name: value for name, value in variables.items() if name not in VARIABLES}
+
+
+def _has_gpus_of_ray() -> bool:
+    ray = sys.modules.get("ray")
+    if ray is None or "_isthmus" in sys.modules or not ray.is_initialized():
+        return False
+    return bool(ray.get_runtime_context().get_accelerator_ids().get("GPU"))
