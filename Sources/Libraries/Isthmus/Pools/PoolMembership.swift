@@ -7,6 +7,8 @@ import Wire
 extension Limits {
     /// After a probe that the scheduler has refused, or that was lost.
     fileprivate static let poolProbePause = Duration.milliseconds(100)
+    /// A failure that is reported so soon after a wait has begun may have a cause that was mended before.
+    fileprivate static let poolStaleFailureTime = Duration.seconds(1)
 }
 
 final class PoolMembership: Sendable {
@@ -36,13 +38,16 @@ final class PoolMembership: Sendable {
         self.options = options
         plan = PoolPlan(version, size: size, options, serving)
         SessionValueAttempt.current?.add(plan)
-        label = PoolLabel(options.name ?? version.constructor.shortName, in: client.lease.session)
+        label = PoolLabel(
+            serving?.name ?? options.name ?? version.constructor.shortName, in: client.lease.session)
         dispatcher = PoolDispatcher(
-            client.lease, concurrency: options.concurrency, serving: serving, name: label.text)
+            client.lease, options, serving: serving, name: label.text)
         let replicas = try await start(plan.size, of: plan.version, awaitsThem: false)
         dispatcher.state.withLock { _ in for replica in replicas { replica.role = .member } }
     }
 
+    /// Whether other programs may use its actors too.
+    var isShared: Bool { dispatcher.serving?.name != nil }
     var isClosing: Bool { stage.withLock { $0.isClosing } }
 
     func refusal(_ detail: String) -> IsthmusError {
@@ -67,10 +72,7 @@ final class PoolMembership: Sendable {
             var taken = Set(dispatcher.state.withLock { $0.queue.replicas.map(\.number) })
             for number in 0... where taken.insert(number).inserted {
                 if started.count == count { break }
-                var own = options
-                own.name = options.name.map { "\($0)-\(number)" }
-                let actor = try await client.createActor(
-                    version.constructor, version.call, own, code: version.code)
+                let actor = try await actor(number, of: version)
                 let replica = Replica(actor, number: number, version: version)
                 started.append(replica)
                 dispatcher.state.withLock { state in
@@ -84,9 +86,18 @@ final class PoolMembership: Sendable {
             return started
         } catch {
             // In a Swift task of its own, because this one may be cancelled.
-            await Task { [started] in await remove(started) }.value
+            if !isShared { await Task { [started] in await remove(started) }.value }
             throw error
         }
+    }
+
+    private func actor(_ number: Int, of version: PoolVersion) async throws -> RemoteActor {
+        if let name = dispatcher.serving?.name {
+            return try await version.sharedActor(named: "\(name)-\(number)", options, client)
+        }
+        var own = options
+        own.name = options.name.map { "\($0)-\(number)" }
+        return try await client.createActor(version.constructor, version.call, own, code: version.code)
     }
 
     func ready() async throws {
@@ -114,9 +125,9 @@ final class PoolMembership: Sendable {
             // An actor that is ending makes room soon.
             let holders = ContinuousClock.now - began >= Limits.heldUpDelay ? others : []
             for (actor, report) in late {
-                let before = restartsAtFirst[actor.id] ?? report.restarts
+                let isEarly = ContinuousClock.now - began < Limits.poolStaleFailureTime
+                let before = (isEarly ? nil : restartsAtFirst[actor.id]) ?? report.restarts
                 restartsAtFirst[actor.id] = before
-                // The cause of earlier failures may be gone.
                 if report.keepsFailing, report.restarts > before { throw report.failure(of: actor) }
                 if let why = report.heldUp, holders.contains(where: { why.contains("\($0.actor.id) (") }) {
                     throw refusal(
@@ -131,8 +142,16 @@ final class PoolMembership: Sendable {
 
     // MARK: Changing
 
+    private func checkIsOwn() throws(IsthmusError) {
+        guard isShared else { return }
+        throw .invalidOptions(
+            "a pool with a name keeps its version and size, because the other programs would not follow: make "
+                + "a pool with another name")
+    }
+
     func resize(to size: Int) async throws {
         try Self.check(size: size)
+        try checkIsOwn()
         try await turns.enter()
         defer { turns.leave() }
         let living = try await livingMembers()
@@ -153,6 +172,7 @@ final class PoolMembership: Sendable {
     }
 
     func replace(with constructor: TaskFunction, _ call: EncodedCall) async throws {
+        try checkIsOwn()
         try await turns.enter()
         defer { turns.leave() }
         let present = plan.version.constructor
@@ -241,7 +261,10 @@ final class PoolMembership: Sendable {
         defer { dispatcher.update { state, _, _ in state.isPaused = false } }
         for replica in replicas {
             _ = try await one(replica.actor)
-            dispatcher.state.withLock { _ in replica.health = .ended(Self.closed) }
+            dispatcher.state.withLock { _ in
+                replica.health = .ended(Self.closed)
+                if isShared { replica.refusal = Self.closed }
+            }
         }
     }
 
@@ -256,7 +279,7 @@ final class PoolMembership: Sendable {
         for replica in dispatcher.state.withLock({ $0.queue.replicas }) {
             try await replica.actor.awaitCalls()
         }
-        try await end { try await $0.end() }
+        try await end { if isShared { false } else { try await $0.end() } }
     }
 }
 
