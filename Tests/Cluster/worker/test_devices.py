@@ -103,7 +103,7 @@ def test_a_task_gets_no_list_that_libraries_would_cut(cluster: Cluster) -> None:
 
 def test_an_idle_executor_ends_before_another_gets_its_gpu(cluster: Cluster, tmp_path: Path) -> None:
     def hold() -> int:
-        """Keeps the devices until the process has ended, which takes longer than an executor keeps its slot."""
+        """Keeps the devices until the process has ended, which takes a while."""
         held = sys.__dict__.setdefault("held_devices", {})
         for name in set(isthmus.get_devices()) - held.keys():
             held[name] = os.open(tmp_path / name, os.O_CREAT | os.O_RDWR)

@@ -19,7 +19,7 @@ WRITES: Final = frozenset({PUT, DELETE, SWAP, INCREMENT, CLEAR})
 IS_REPEAT, IS_FRESH, KEEPS_COPY = 1, 2, 4
 #: As the number of a `GET`, it asks for a lease on a missing key. A `LIST` then also names such keys.
 WITH_LEASES: Final = 1
-#: As the number of a `CONTAINS`, it asks for the nanoseconds that the key has left. Earlier releases answer 1.
+#: As the number of a `CONTAINS`, it asks for the nanoseconds that a key has left. Earlier releases answer 1.
 WITH_TIME_LEFT: Final = 2
 NO_TIME_LIMIT: Final = 2**63 - 1
 DONE, UNCERTAIN, TIMED_OUT, UNKNOWN_CACHE, UNSUPPORTED, TOO_LARGE, NOT_INTEGER, OVERFLOW = range(8)
