@@ -99,7 +99,7 @@ extension PoolMembership {
 
     private func lose(_ replica: Replica?, _ error: IsthmusError) {
         dispatcher.update { state, effects, _ in
-            if replica?.end == nil { replica?.health = .ended(error) }
+            if let replica, replica.end == nil { replica.health = .ended(error) }
             effects.change = state.change.take()
         }
     }
