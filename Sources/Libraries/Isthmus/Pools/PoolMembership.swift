@@ -145,8 +145,8 @@ final class PoolMembership: Sendable {
     private func checkIsOwn() throws(IsthmusError) {
         guard isShared else { return }
         throw .invalidOptions(
-            "a pool with a name keeps its version and size, because the other programs would not follow: make "
-                + "a pool with another name")
+            "a pool with a name keeps its version and size, because the other programs would not follow: "
+                + "make a pool with another name")
     }
 
     func resize(to size: Int) async throws {

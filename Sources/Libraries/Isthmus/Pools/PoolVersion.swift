@@ -160,8 +160,9 @@ package final class KeptPools: Sendable {
             for plan in made.earlier where plan.isReplaced {
                 client.lease.session.logger.error(
                     """
-                    a pool has lost the version that `replace` gave it. To keep it through a restart, make the \
-                    pool with the same arguments each time, and pass no task and no result of `put` to `replace`
+                    a pool has lost the version that `replace` gave it. To keep it through a restart, make \
+                    the pool with the same arguments each time, and pass no task and no result of `put` to \
+                    `replace`
                     """, metadata: ["type": "\(plan.first.constructor.shortName)"])
             }
             return value

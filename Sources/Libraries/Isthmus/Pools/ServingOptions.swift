@@ -23,8 +23,8 @@ public struct ServingOptions: Hashable, Sendable {
     public var splitsFailedBatches: Bool
     /// The `TaskOptions.timeout` of the calls and streams that set none.
     public var timeout: Duration?
-    /// Programs that make a pool with the same name share its actors, `name-0`, `name-1` and so on. These live
-    /// until `kill`: `close` only ends this program's use of them. It cannot be resized or replaced.
+    /// Programs that make a pool with the same name share its actors, `name-0`, `name-1` and so on. These
+    /// live until `kill`: `close` only ends this program's use of them. It cannot be resized or replaced.
     public var name: String?
 
     /// Makes options. Parameters that are omitted keep their defaults.

@@ -39,7 +39,8 @@ import Testing
             import os
             class Net:
                 def __init__(self, weights):
-                    if weights != \(version) or not weights: raise OSError(f"code \(version), weights {weights}")
+                    if weights != \(version) or not weights:
+                        raise OSError(f"code \(version), weights {weights}")
                 def pid(self): return os.getpid()
                 def one(self, number): return [number, \(version)]
                 def many(self, numbers, plus=0): return [self.one(n + plus) for n in numbers]

@@ -74,7 +74,8 @@ class Version:
         """It is the same in all processes of one program."""
         constructor, source = self.recipe.constructor, ""
         with contextlib.suppress(OSError, TypeError):
-            source = inspect.getsource(inspect.getmodule(actors.class_of(constructor) or constructor))  # type: ignore[arg-type]
+            module: Any = inspect.getmodule(actors.class_of(constructor) or constructor)
+            source = inspect.getsource(module)
         bound = [getattr(constructor, name, None) for name in ("args", "keywords")]
         arguments = _text([self.args, self.kwargs, bound])
         whole = hashlib.blake2b(ascii((self.recipe.about.type, arguments, source)).encode(), digest_size=16)
