@@ -87,7 +87,8 @@ public final class IsthmusService: Service, ClientProvider {
         await client.shutdown()
     }
 
-    /// Starts the cluster unless it runs already, waits until the pools have loaded, and returns this service.
+    /// Starts the cluster unless it runs already, waits until the pools have loaded, and returns this
+    /// service.
     ///
     ///     try await Application(router: router, services: [python.started()]).runService()
     ///

@@ -5,7 +5,7 @@ import PackagePlugin
 ///
 /// The generator is Python, and runs from the sources of this package, so no tool has to be compiled.
 @main
-struct IsthmusBindings: BuildToolPlugin {
+struct BindingsPlugin: BuildToolPlugin {
     /// Chooses Python as `PythonChoice` does. It happens in the command, because SwiftPM keeps the commands
     /// of a plugin when the environment changes.
     private static let script = """

@@ -41,8 +41,8 @@ package enum Event: Sendable, BitwiseCopyable {
     case taskAttached(TaskHandle)
     /// This open session has used all sequence numbers up to this one, although their tasks are gone.
     case sequencesSkipped(SessionHandle, upTo: UInt64)
-    /// The task, which has had no attempt, continues the work of others. Its attempts have higher numbers than
-    /// theirs, and it is placed as if their executors and workers had died with it.
+    /// The task, which has had no attempt, continues the work of others. Its attempts have higher numbers
+    /// than theirs, and it is placed as if their executors and workers had died with it.
     case attemptsUsed(TaskHandle, upTo: UInt32, crashes: UInt8, deaths: UInt8, absences: UInt8)
     /// One of those others could not be loaded on this worker.
     case loadFailed(TaskHandle, on: WorkerHandle)

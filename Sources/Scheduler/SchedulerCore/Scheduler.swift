@@ -118,10 +118,8 @@ package struct Scheduler: ~Copyable {
         case .suspensionAbandoned(let session): cancelSuspended(of: session, now: now, into: &actions)
         case .released(let session, let first, let count):
             released(session, first: first, count: count, into: &actions)
-        case .outcomeWanted(let task):
-            outcomeWanted(task, into: &actions)
-        case .taskAttached(let task):
-            pause(task.row, .forOriginal)
+        case .outcomeWanted(let task): outcomeWanted(task, into: &actions)
+        case .taskAttached(let task): pause(task.row, .forOriginal)
         case .sequencesSkipped(let session, let last):
             sessions[session.row].watermark = max(sessions[session.row].watermark, last)
         case .attemptsUsed(let task, let last, let crashes, let deaths, let absences):
@@ -132,13 +130,11 @@ package struct Scheduler: ~Copyable {
         case .shareSplit(let session, let count): queues.shares.split(session.row, among: Int(count))
         case .recorded(let number):
             recorded(upTo: number, now: now, into: &actions)
-        case .workerDraining(let worker):
-            startDraining(worker)
+        case .workerDraining(let worker): startDraining(worker)
         case .executorsOutdated(let worker): outdateHosts(on: worker)
         case .debuggerEntered(let task): countDebuggers(1, of: task, now: now)
         case .debuggerLeft(let task): countDebuggers(-1, of: task, now: now)
-        case .workerRejoined(let worker):
-            acquit(worker)
+        case .workerRejoined(let worker): acquit(worker)
         case .leadTaken(let awaitsWorkers):
             resume(awaitsWorkers: awaitsWorkers, now: now, into: &actions)
         case .sessionKnown(let session, let worker):
@@ -165,8 +161,7 @@ package struct Scheduler: ~Copyable {
         case .direct(let event): absorb(event, now: now, into: &actions)
         case .upload(let event):
             absorb(event, now: now, into: &actions)
-        case .backend(let event):
-            absorb(event)
+        case .backend(let event): absorb(event)
         }
     }
 

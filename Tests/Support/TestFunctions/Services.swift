@@ -18,12 +18,13 @@ private actor Keeper {
     }
 }
 
-/// Functions that use queues, locks and counters from inside their tasks.
-func registerServiceFunctions(in registry: inout TaskRegistry) {
-    @Sendable func client() async throws -> Client {
-        guard let context = TaskContext.current else { throw Oops(description: "not in a task") }
-        return try await context.client
-    }
+private func client() async throws -> Client {
+    guard let context = TaskContext.current else { throw Oops(description: "not in a task") }
+    return try await context.client
+}
+
+/// Functions that run as cached tasks or as jobs.
+private func registerBackgroundFunctions(in registry: inout TaskRegistry) {
     // Sets the event that is named like the rate, and waits for the one that is named like the file.
     registry.register("writeAndWait") { (path: String, rate: String) async throws -> Bool in
         try Data(rate.utf8).write(to: URL(filePath: path))
@@ -61,6 +62,11 @@ func registerServiceFunctions(in registry: inout TaskRegistry) {
         if attempt == 1 { try await Task.sleep(for: .seconds(600)) }
         return attempt
     }
+}
+
+/// Functions that use queues, locks and counters from inside their tasks.
+func registerServiceFunctions(in registry: inout TaskRegistry) {
+    registerBackgroundFunctions(in: &registry)
     registry.register("putInGap") { (folder: String) async throws -> String in
         _ = FileManager.default.createFile(atPath: folder + "/swift.runs", contents: nil)
         while !FileManager.default.fileExists(atPath: folder + "/gap") {

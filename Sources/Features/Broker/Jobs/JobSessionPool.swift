@@ -1,9 +1,9 @@
 // The sessions in which the tasks of jobs run. They exist only at the leader: a new one lets the restored
 // sessions run out, and opens its own.
 //
-// A session has one version of Python and one client's code, and any number of functions. The scheduler shares
-// its slots among sessions, and serves each in order. So a job does not join the backlog of another client or
-// function while a further session can be opened, and the sessions of one client split one share.
+// A session has one version of Python and one client's code, and any number of functions. The scheduler
+// shares its slots among sessions, and serves each in order. So a job does not join the backlog of another
+// client or function while a further session can be opened, and the sessions of one client split one share.
 
 import Services
 import TaskModel

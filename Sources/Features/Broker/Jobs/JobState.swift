@@ -187,7 +187,10 @@ final class JobState {
         case .start(let attempt, let time):
             job.past.attempt = attempt
             job.progress = EnqueuedJob.Progress()
-            job.run?.hasStarted = attempt > 0
+            if var run = job.run {
+                run.hasStarted = attempt > 0
+                job.run = run
+            }
             job.wait = .notAtAll
             job.error = ""
             begin(job, at: time)

@@ -1,7 +1,7 @@
 // What the scheduler reports about the tasks of jobs, and what follows for the job.
 //
-// A task makes one attempt, and the scheduler never repeats it. Whether the job gets another one, and when, is
-// decided here and stored. A task is told how many attempts went before it, so they are numbered through.
+// A task makes one attempt, and the scheduler never repeats it. Whether the job gets another one, and when,
+// is decided here and stored. A task is told how many attempts went before it, so they are numbered through.
 
 import Services
 import TaskModel

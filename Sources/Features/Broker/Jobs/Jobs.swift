@@ -1,5 +1,5 @@
-// Single calls that belong to the cluster, and that any client finds by their ids. A job is a stored row with a
-// due time. It gets a task for each attempt, and keeps the outcome of the last one for a while.
+// Single calls that belong to the cluster, and that any client finds by their ids. A job is a stored row with
+// a due time. It gets a task for each attempt, and keeps the outcome of the last one for a while.
 //
 //     Jobs.swift          the verbs, and those that follow one job
 //     JobEnqueuing.swift  the verbs that make a job

@@ -121,8 +121,8 @@ extension TaskOptions.Retries {
             let isOwn = parts.count == 1 || parts.first == "isthmus" || parts.first == "IsthmusError"
             return isOwn && Self.finalFailures.contains(parts.last ?? "")
         }.map {
-            "retries.only names \($0), but a task that ends in this way is not retried. It is retried only if "
-                + "its function raises that error. To retry slow attempts, use timeout and \"TaskTimeout\""
+            "retries.only names \($0), but a task that ends in this way is not retried. It is retried only "
+                + "if its function raises that error. To retry slow attempts, use timeout and \"TaskTimeout\""
         }
     }
 }

@@ -67,7 +67,10 @@ public struct RemoteActor: Sendable {
                 kind = CallKind(kind.method, kind.options, kind.call, batchSize: nil)
             }
             var arguments = try encoder.finish(keywords, for: kind, areLists: areLists)
-            if isOneInput { arguments.rows?.areLists = false }
+            if isOneInput, var rows = arguments.rows {
+                rows.areLists = false
+                arguments.rows = rows
+            }
             return try await pool.members.dispatcher.submit(kind, arguments)
         }
         let call = try encoder.finish(keywords: keywords)

@@ -10,10 +10,7 @@ struct ListJobs: AsyncParsableCommand {
         discussion: "Without a filter, it begins with the numbers of each function's jobs.")
 
     @OptionGroup var filter: JobFilterOptions
-    @Flag(
-        help:
-            "Count all failed jobs by function and error. Of the numbers in errors, only an HTTP status makes a difference."
-    )
+    @Flag(help: "Count all failed jobs by function and error, ignoring numbers other than an HTTP status.")
     var byError = false
     @Flag(help: "Show their arguments too. This needs a client's access, and a worker for pickled ones.")
     var arguments = false

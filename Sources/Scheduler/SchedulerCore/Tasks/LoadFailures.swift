@@ -45,8 +45,10 @@ extension Scheduler {
     /// Delays the retry after a load error, and notes the worker.
     @inline(never) mutating func retryLoading(_ task: TaskRow, after worker: WorkerHandle, now: Instant) {
         let (row, id) = (tasks[task], taskID(task))
-        loadFailures[id, default: LoadFailures()].count += 1
-        var (policy, number) = (RetryPolicy.afterLoadErrors, loadFailures[id]?.count ?? 1)
+        var failures = loadFailures[id] ?? LoadFailures()
+        failures.count += 1
+        loadFailures[id] = failures
+        var (policy, number) = (RetryPolicy.afterLoadErrors, failures.count)
         if row.policy != .none {
             policy = policies[row.policy]
             number = UInt32(policy.retries - row.retriesLeft)

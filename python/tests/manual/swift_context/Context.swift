@@ -37,7 +37,8 @@ enum ClientContext {
     static func write(_ entry: String, token: some BinaryInteger) async throws {}
 }
 
-/// For the examples with a `router` and the guide to servers, in which `python` is the service instead of an interpreter.
+/// For the examples with a `router` and the guide to servers, in which `python` is the service instead of an
+/// interpreter.
 enum ServerContext {
     static var classifier: TypedPool<Shop.Classifier> { fatalError() }
     static var python: IsthmusService { fatalError() }

@@ -45,7 +45,8 @@ extension ClusterJob {
     /// - Throws: `ServiceError` if its arguments are not kept, or an unfinished job has its key.
     @discardableResult public func retry() async throws -> Bool { try changed(await alone.change("retry")) }
 
-    /// Makes a job due that waits for a delay, a retry or the end of a snooze. Returns false for any other job.
+    /// Makes a job due that waits for a delay, a retry or the end of a snooze. Returns false for any other
+    /// job.
     @discardableResult public func runNow() async throws -> Bool {
         try changed(await alone.change("run_now"))
     }

@@ -11,8 +11,8 @@ public struct JobOptions: Sendable {
     /// Prevents duplicates: while a job with this key is unfinished, `enqueue` returns that job. All
     /// functions and clients share one set of keys.
     public var key: String?
-    /// How long the key still prevents duplicates after the job has succeeded or failed. Cancelling or deleting
-    /// the job frees the key at once. Nil: the key is free when the job ends.
+    /// How long the key still prevents duplicates after the job has succeeded or failed. Cancelling or
+    /// deleting the job frees the key at once. Nil: the key is free when the job ends.
     public var keepKey: Duration?
     /// Whether an unfinished job with the same key takes this call's function, arguments and task options. It
     /// keeps its due time. If it is running, it runs once more afterwards. This excludes `keepKey`.
@@ -40,7 +40,8 @@ public struct JobOptions: Sendable {
         self.keep = keep
     }
 
-    /// Those of the verb `enqueue`. What is not set is left out, because an earlier scheduler would refuse it.
+    /// Those of the verb `enqueue`. What is not set is left out, because an earlier scheduler would refuse
+    /// it.
     func arguments() throws(ServiceError) -> ServiceArguments {
         guard key != nil || keepKey == nil && !replaces else {
             throw ServiceError(.invalid, "keepKey and replaces are rules for a key: give the job one")

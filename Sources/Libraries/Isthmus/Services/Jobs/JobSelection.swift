@@ -102,8 +102,8 @@ public struct JobSelection: Sendable {
     @discardableResult public func delete() async throws -> JobChanges { try await change("delete") }
 
     /// Gives failed and unfinished jobs this function, with the present files and environment of this client.
-    /// They keep their arguments and options, and a running job gets the function for its next attempt. If the
-    /// selection names no function, it means this one.
+    /// They keep their arguments and options, and a running job gets the function for its next attempt. If
+    /// the selection names no function, it means this one.
     @discardableResult public func update(to function: TaskFunction) async throws -> JobChanges {
         let definition = try SharedDefinition(
             function, TaskOptions(), of: client.lease.session, isUpdate: true)

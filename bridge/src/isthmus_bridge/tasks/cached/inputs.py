@@ -70,7 +70,7 @@ SHIPPED: Final = "shipped"
 #: How a miss names the inputs that are not simply a path.
 _WORDS: Final = {
     VARIABLE: "the variable {}",
-    SETTINGS: "the list of settings files in working_dir",
+    SETTINGS: "the list of settings files in the shipped working directory",
     SHIPPED: "the folder of the shipped code",
 }
 
