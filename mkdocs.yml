@@ -122,6 +122,10 @@ nav:
       - guides/machine-learning.md
       - guides/gangs.md
       - guides/pipelines.md
+  - Graphs and pictures:
+      - graphs/loading.md
+      - graphs/analytics.md
+      - graphs/pictures.md
   - Deployment:
       - deploy/cluster.md
       - deploy/security.md
@@ -162,13 +166,12 @@ nav:
       - reference/backends.md
       - Drivers and other engine rules: reference/engines.md
       - reference/durability.md
+      - reference/graph-files.md
       - reference/metrics.md
   - More:
-      - graphs/index.md
       - performance.md
       - internals/index.md
 
-# The three pages under "More" list these, which Tests/Tidy/test_contents.py checks.
+# internals/index.md lists these, which Tests/Tidy/test_contents.py checks.
 not_in_nav: |
-  /graphs/
   /internals/

@@ -13,7 +13,7 @@ import pytest
 import isthmus
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-TEXT = "\n".join(page.read_text() for page in [*(DOCS / "api").glob("*.md"), DOCS / "graphs/api.md"])
+TEXT = "\n".join(page.read_text() for page in (DOCS / "api").glob("*.md"))
 ENTRIES = re.findall(r"^::: (\S+)$", TEXT, re.MULTILINE)
 MODULES = ["celery", "graph", "hooks", "metrics", "ml", "otel", "swift_bindings", "viz"]
 

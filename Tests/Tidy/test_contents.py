@@ -9,9 +9,8 @@ import pytest
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PARTS = {
-    "index.md": ["guides", "deploy", "concepts", "reference"],
+    "index.md": ["guides", "graphs", "deploy", "concepts", "reference"],
     "api/index.md": ["api"],
-    "graphs/index.md": ["graphs"],
     "internals/index.md": ["internals"],
     "../benchmarks/README.md": ["../benchmarks/reports"],
 }

@@ -435,6 +435,9 @@ class Graph:
 
         Heavier edges are shorter; a negative weight raises `ValueError`. Directions and loops are ignored.
         The largest component lies around the origin, and the others around it. `isthmus.viz.graph` draws it.
+
+        Weights are clamped to between a thirtieth of their median and 30 times the median. The same seed
+        gives the same positions on any cluster, but not necessarily in another release.
         """
         job = Job("layout", checks.flag("weighted", weighted), progress=progress, unit="rounds")
         x, y = self.stored.run(job, layout.layout, seed=checks.seed(seed))

@@ -40,6 +40,10 @@ class Hypergraph:
     An edge is a set of nodes. Two edges are s-adjacent if they share at least `s` nodes. With `of="nodes"`, a
     method works on the nodes instead, which are s-adjacent if they share at least `s` edges. Directions and
     weights count only where a method says so, and an incidence that is given several times counts once.
+
+    An edge with fewer than `s` nodes is isolated in the line graph. It forms its own component, and counts
+    when centralities are normalised. If the ids are both integers and strings, `to_arrow` and `to_polars` of
+    a result and the ids of `incidence_graph` use their `repr`, so that 1 and "1" stay apart.
     """
 
     def __init__(self, stored: StoredHypergraph) -> None:
@@ -137,6 +141,10 @@ class Hypergraph:
         Those from HIF are JSON in the column `attrs`. A row without an edge describes a node, and one without
         a node an edge. If the ids of nodes are both integers and texts, they are all written as texts, and
         the column `node_is_integer` tells them apart; likewise for edges.
+
+        The network type and the metadata are in the table's schema, which Arrow and Parquet preserve, but
+        pandas, Polars and CSV do not. pandas turns an integer column with missing values into floats, so for
+        ids above 2^53, use `table.to_pandas(types_mapper=pandas.ArrowDtype)`.
         """
         return self._stored.call("to_incidences", tables.table_of)
 
@@ -259,6 +267,9 @@ def read_hif(
 
     The file may be compressed, and be local, on workers or at a URL. A task reads it. Ids are
     integers or texts, and 1 is not "1". `client` is as in `from_edges`.
+
+    The metadata and every record are kept, including duplicates. Weights become floats. A simplicial complex
+    gets only the edges that the file lists, and not their faces.
 
     Raises:
         ValueError: it is not valid HIF. The message has the file, the line, the field and the cause.

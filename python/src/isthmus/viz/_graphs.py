@@ -183,6 +183,9 @@ def graph(
 
     A hypergraph is drawn as its `incidence_graph()`, in which its nodes and its edges are both points.
 
+    A node whose position is NaN is left out, along with its edges. If several nodes fall on one pixel, only
+    the largest is drawn. The lines of a large graph stay in the cluster, at 36 bytes each.
+
     Args:
         graph: a `Graph` or a `Hypergraph` of `isthmus.graph`.
         positions: the result of `graph.layout()`, a table of `id`, `x` and `y`, a mapping from ids to

@@ -97,6 +97,10 @@ def points(data: Any, x: Column = "x", y: Column = "y", **options: Unpack[Option
     This reads the data once, for its bounds and categories. Tables in this process are counted here, on all
     cores; futures, Dask frames and files are counted by the cluster.
 
+    A partition folder such as `kind=bus` counts as a column of strings. A program without a client reads
+    files with up to 4 million rows itself, and starts a cluster for larger ones. If some values are zero or
+    negative, a logarithmic scale measures from the lowest value.
+
     Args:
         data: a table of pandas, Polars, Arrow or Dask; a dict of columns; the path, folder or pattern of
             Parquet files; a future of a table; or a list of any of those.

@@ -179,6 +179,8 @@ class Scene:
         Counts are integers. Sums and means are floats, and NaN in empty cells. With `by`, a third axis has
         the count of each of `categories`.
 
+        A point on an upper bound falls into the last cell. Dates and durations count as microseconds.
+
         Args:
             width: the number of cells along x.
             height: the number of cells along y.
@@ -291,6 +293,9 @@ class Scene:
         """Sort the data in space, and serve a page on which it can be panned and zoomed.
 
         This returns when the page is ready. A notebook shows the result; a script calls its `wait`.
+
+        To avoid seams, all tiles of a zoom level share one colour scale. On deep levels it is fitted to a
+        sample of tiles, and a value outside the sampled range gets the colour at the end of the scale.
 
         Args:
             port: the port on 127.0.0.1. Default: any free port. An earlier map with this port is closed.

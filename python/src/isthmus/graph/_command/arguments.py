@@ -18,8 +18,8 @@ ALGORITHMS: Final = {
     "triangles": "the triangles that a node is in",
     "clustering": "the local clustering coefficient",
     "cores": "core numbers",
-    "betweenness": "betweenness, which is exact unless --samples is given",
-    "closeness": "closeness",
+    "betweenness": "betweenness without weights, which is exact unless --samples is given",
+    "closeness": "closeness without weights",
 }
 STREAMED: Final = ("degrees", "pagerank", "components")
 #: The options that are passed on to `read` under their own names.
@@ -117,7 +117,8 @@ def _parser() -> argparse.ArgumentParser:
         prog="isthmus-graph",
         usage="%(prog)s FILE... [ALGORITHM...] [-o FILE] [OPTION...]",
         description="Analyse the graph in CSV, TSV, Parquet, xlsx, GraphML, GEXF, GML, Pajek, SNAP, KONECT, "
-        "Matrix Market or METIS files.",
+        "Matrix Market or METIS files. The exit status is 0 for success, 1 for a failure, 2 for an invalid "
+        "command line, and 130 after Ctrl-C or SIGTERM.",
         epilog="example: isthmus-graph follows.csv.gz --pagerank --communities -o nodes.parquet",
         allow_abbrev=False,
     )

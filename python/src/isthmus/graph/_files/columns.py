@@ -1,4 +1,10 @@
-"""Finds the columns of a table that hold the sources, the targets and the weights."""
+"""Finds the columns of a table that hold the sources, the targets and the weights.
+
+The pairs start/end and from/to could also describe a period of time. So start/end counts only if the table
+has no other column apart from the weights and a pandas index, and from/to yields to any other well-known
+pair. Of three columns with unknown names, the first two are the ends if they share ids and the third has
+different words. Without a header, a third column of words could hold the targets, as in `A pp B`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Tells titles, the header and the first edge apart. If the rows allow two readings, it asks."""
+"""Tells titles, the header and the first edge apart. If the rows allow two readings, it asks.
+
+Two consecutive letters such as `a,b`, and the `0,1` of pandas above text, are a header only if no id in the
+first rows is a single character. Words between blanks are an edge if one of them occurs again. Two integers
+that match the counts of nodes and edges below may be sizes, so they cause an error. Concatenated files repeat
+their header, which is skipped if its names are well known or the ids are integers.
+"""
 
 from __future__ import annotations
 

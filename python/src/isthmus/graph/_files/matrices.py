@@ -1,4 +1,9 @@
-"""Recognises and reads adjacency matrices in text, with or without the names of their nodes."""
+"""Recognises and reads adjacency matrices in text, with or without the names of their nodes.
+
+With `format="matrix"`, names on one side are the ids of both, and without names the ids are 0 to n - 1.
+Entirely different names of rows and columns give a bipartite graph. A table of numbers that could be either a
+matrix or an edge list, such as a symmetric one, causes an error that asks which it is.
+"""
 
 from __future__ import annotations
 

@@ -89,6 +89,10 @@ def read(
     Most files need no other argument. If a file is ambiguous, the error names the argument to give.
     `Graph.notes` lists unused input. Anything that may change results also issues a `GraphInputWarning`.
 
+    Tasks read the files in parallel. If a worker is lost, the files are read again, which fails with an error
+    if they have changed. A list of files is read in the given order, and the matches of a pattern in the
+    order of their names. A sheet or a member needs no name if the file has only one table.
+
     Args:
         paths: a file, a folder, a pattern such as "part-*.csv", or a list of these. "book.xlsx/Edges" is a
             sheet, and "data.zip/edges.csv" a member. Each may be local, on workers, or a URL.

@@ -33,6 +33,13 @@ def from_networkx(
 ) -> Graph:
     """A copy of a networkx graph in the cluster. Its nodes may be any hashable objects.
 
+    A node attribute is kept if its values are all numbers, all booleans or all strings, unless it is called
+    "id". `Graph.notes` lists the others. The weights are available under their original name and as "weight",
+    and asking the `Graph` for any other weight raises `ValueError`.
+
+    Lookups and `to_pandas` use the node objects themselves. `to_arrow` and `to_polars` use their `repr`,
+    unless the nodes are all integers or all strings.
+
     Args:
         graph: a `Graph`, `DiGraph`, `MultiGraph` or `MultiDiGraph` of networkx.
         weight: the attribute with the weights, or None. If some edges have it, the others have the weight 1.

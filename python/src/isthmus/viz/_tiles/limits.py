@@ -1,4 +1,4 @@
-"""The limits of maps. docs/graphs/maps.md states those that a user can meet."""
+"""The limits of maps. docs/graphs/pictures.md states those that a user can meet."""
 
 from __future__ import annotations
 
