@@ -27,7 +27,7 @@ from .transfers.clusters import serving
 MIB, GIB = 1 << 20, 1 << 30
 #: The client also fetches one in so many values.
 FETCHED_SHARE = 50
-#: The promise of docs/reference/object-stores.md, as a multiple of the store's bound.
+#: The promise of docs/guides/large-values.md, as a multiple of the store's bound.
 SHARE_MAX = 1.1
 #: Smaller processes are the shells and probes with which a worker finds its Python.
 LISTED_BYTES_MIN = 16 * MIB

@@ -59,7 +59,7 @@ def tracked(*patterns: str) -> list[Path]:
 
 CODE = tracked("*.swift", "*.py", "*.c", "*.h", "*.sh")
 SWIFT = [path for path in CODE if path.suffix == ".swift"]
-MODULES = {path.name: path for path in ROOT.glob("Sources/*/*")}
+MODULES = {path.name: path for path in ROOT.glob("Sources/*/*") if path.is_dir()}
 
 
 def relative(path: Path) -> str:

@@ -1,5 +1,5 @@
 // The store for several schedulers. This class is its face on the scheduler's thread. The work is done by an
-// `Engine` on an event loop, and the two meet in a `Mailbox`. docs/reference/durability.md says what is
+// `Engine` on an event loop, and the two meet in a `Mailbox`. docs/reference/guarantees.md says what is
 // promised.
 
 package import Logging

@@ -1,6 +1,6 @@
 """Finds the broken promises in the history of a round. It does no IO.
 
-The promises are those of docs/reference/task-rules.md and docs/guides/actors.md for a cluster in which no
+The promises are those of docs/reference/guarantees.md and docs/guides/actors.md for a cluster in which no
 process is lost.
 """
 

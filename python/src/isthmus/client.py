@@ -68,6 +68,32 @@ class Client(ClosableView):
     Without an address, the client starts an embedded cluster on this machine, which ends with the client. A
     client with an address also works in a forked child process, where it opens a new session on first use.
 
+    A forked child's session has the same arguments and `name`, and does not affect the parent's. The child
+    can read only those futures of the parent whose value arrived before the fork, and cannot pass them as
+    arguments. It raises `ForkedClientError` for other futures, and for a client that was shut down or has an
+    embedded cluster; connect to that with `Client(client.address)`.
+
+    Without `working_dir`, tasks run in their worker's directory. For an embedded cluster, the directory and
+    the import path are those that the program had when it created the client. Submitting after `os.chdir`
+    logs a warning.
+
+    If a script catches Ctrl-C inside the `with` block, its tasks continue, except that of an interrupted
+    `submit`. Without a `with` block, Ctrl-C cancels the awaited tasks, and the program waits for the others
+    before it exits. A signal handler may submit and cancel tasks. It may also wait, but that raises
+    `RuntimeError` if the signal interrupted a client operation that must finish first.
+
+    With `max_tasks_per_child`, each call of a `map` counts as a task, or each chunk if you give a
+    `chunksize`. Actor calls and tasks with `concurrency` are not counted individually. `forward_output`
+    leaves out schedules, served queues and nested tasks. The progress of `packages` goes to standard error,
+    or to the logger `isthmus.packages` at level `INFO` if you set a level on that logger.
+
+    In an event loop, waiting for futures, messages, locks, counters, events and cache values does not use a
+    thread. Other asynchronous requests share a pool of 16 threads. Idle threads exit.
+
+    Each running map, graph, gang or shutdown uses one thread, and `map_async` reads its input in that thread.
+    A queue or topic handle also uses one thread while it sends many messages, waits for space, or sends to
+    Redis.
+
     Args:
         address: `ipc:///path/scheduler.ipc` or `tcp://host:port` of a running scheduler. For a cluster with
             standbys, a list of all addresses, or a string with commas between them.
@@ -249,6 +275,11 @@ class Client(ClosableView):
         next task of this client reaches it. Running tasks and actors go on with the code that they have,
         and so do served queues and schedules; see `restart_all_executors`.
         Raises `LimitExceeded`, `OSError` if a file cannot be read, and `RuntimeError` after `shutdown`.
+
+        The initializer runs again, and tasks that were already waiting may get either version of the code.
+        Futures stay valid. Clients with identical settings lose any state that they kept in these processes.
+        One client can restart executors 1,000 times, and send 128 MiB of files in total. If you reload a
+        module and submit a task without a restart, the client issues `StaleCodeWarning`.
         """
         self._connection.restart_executors()
 

@@ -27,6 +27,10 @@ SHOP, *README = blocks(ROOT / "README.md", "python")
 PROGRAMS = {
     **{f"README-{n}": text for n, text in enumerate(README, 1)},
     "guide": blocks(ROOT / "docs/guides/python-client.md", "python")[0],
+    **{
+        f"guide-{page}": blocks(ROOT / f"docs/guides/{page}.md", "python")[0]
+        for page in ("graphs", "resources", "large-values")
+    },
     **{f"quickstart-{n}": text for n, text in enumerate(blocks(ROOT / "docs/quickstart.md", "python"), 1)},
 }
 

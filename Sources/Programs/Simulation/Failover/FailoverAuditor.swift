@@ -1,4 +1,4 @@
-// Checks what docs/reference/durability.md promises. It knows what clients asked for, what workers ran, what
+// Checks what docs/reference/guarantees.md promises. It knows what clients asked for, what workers ran, what
 // the store has, and what schedulers send. It does not know how they decide. `StorePromises.swift` has the
 // promises about what is stored.
 

@@ -1,7 +1,7 @@
 """Runs tasks inside the one that waits for them: in the same process, on top of its stack.
 
 The client inside the waiting task uses this when the scheduler sends it what it waits for; see
-docs/reference/task-rules.md. The waiting task then finds everything as it has left it.
+docs/reference/guarantees.md. The waiting task then finds everything as it has left it.
 """
 
 from __future__ import annotations

@@ -3,6 +3,11 @@
 Whoever uses or builds one has a shared lock on its file `use`, which the system releases however the process
 ends. The file `size` is written last and removed first, so a folder without it is only a leftover. The locks
 are on files that are open for writing, as NFS demands.
+
+Workers that share a cache folder and an Isthmus installation build each distinct environment only once.
+Whenever an environment is requested, the worker removes the oldest unused environments until the folder fits
+its size limit and at most 16 unused ones remain. Environments in use are never removed, even above the limit.
+If you delete the folder yourself, restart the executors.
 """
 
 from __future__ import annotations

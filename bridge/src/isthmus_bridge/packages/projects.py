@@ -1,4 +1,20 @@
-"""Installs a project: `uv lock` and `uv sync` in the copy of its files."""
+"""Installs a project: `uv lock` and `uv sync` in the copy of its files.
+
+`requires-python` is checked against the worker's Python. The differences from a plain `uv sync` are:
+
+- Workers never update the lock file. If a worker's indexes differ from those in the lock file, uv resolves
+  again and must find the same versions and commits. The locked hashes are checked, and a warning names
+  packages that have none.
+- uv resolves for all platforms, extras, groups and workspace members at once. If that fails, the worker
+  resolves only what it has to install. Without a lock file, a warning reports this.
+- `isthmus` itself is never installed. Tasks use the worker's version.
+- Local projects are not built, so a project's dynamic version may be unknown. The Python client can read the
+  version if setuptools, Hatch or Flit take it from a plain string in a file. On Python 3.10, this needs
+  tomli.
+- If a package depends on a project whose version is unknown, the worker resolves once for each version range
+  that the requirements distinguish, at most 32 times. It refuses the project unless all solutions install the
+  same packages. In that case, run `uv lock`.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,25 @@
 
 The client's say what is installed. The worker's say how to connect and to build, and give the indexes that
 are searched after the client's. uv itself would let each variable of the worker overrule the project.
+
+A worker's settings are its `UV_*` variables and its `uv.toml` files. `UV_NO_CONFIG` and `UV_CONFIG_FILE`
+affect only the worker's files, never the client's. The client logs which settings were ignored.
+
+- indexes: the client's indexes are searched first, with its `index-strategy`. The worker's `find-links` and
+  indexes follow. If the client has a default index other than PyPI, it replaces the worker's default.
+- a mirror of the project's index `NAME`: set `UV_INDEX=NAME=URL` on the worker.
+- the password for that index: set `UV_INDEX_NAME_USERNAME` and `UV_INDEX_NAME_PASSWORD`, or add the same URL
+  with a password to the worker's indexes.
+- cache, TLS, proxies, keyring, `offline`, `required-version`: the worker's settings apply.
+- `resolution`, `prerelease`, `exclude-newer`, constraints, `no-sources`, `torch-backend`: the worker's
+  settings apply only without a project.
+- overrides, exclusions, `dependency-metadata`, `no-deps`, `no-verify-hashes`: the worker's settings never
+  apply.
+
+uv treats an index as empty when it runs offline or the index's folder is missing. A public package could then
+be installed in place of a private one. To prevent this, the worker refuses a request that uses such an index,
+unless all packages are pinned by hash. An offline worker with `UV_CACHE_DIR` uses its cache instead, with a
+warning.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 pip takes the best release of all indexes. uv takes a package only from the first index that has it, so that
 a stranger cannot replace a private package with a public one. That rule stays, but the user is told.
+
+To find such releases, the worker asks the later indexes for the names of the installed packages. Pinning the
+version accepts uv's choice. Setting `index-strategy` in a `uv.toml` turns the check off, and
+`"unsafe-best-match"` gives pip's choice.
 """
 
 from __future__ import annotations

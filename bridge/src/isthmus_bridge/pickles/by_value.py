@@ -3,6 +3,25 @@
 Functions are recreated by `namespaces.make_function`, so that the functions of a session share their globals
 in an executor. For classes, see `classes`; for locks, thread-local data and context variables in globals and
 class attributes, `per_process`; for `lru_cache`, `caches`; for other objects, `reducers`.
+
+Any kind of class can be sent, including enums, dataclasses, named tuples, protocols, and classes with
+metaclasses, slots or `__init_subclass__`. The executor recreates the class without calling its metaclass or
+`__init_subclass__` again. Receiving a result that contains one of your classes does not modify that class in
+your program.
+
+The contents of `functools.lru_cache` and `functools.cache` are not sent. Each executor fills its own cache,
+however the function is wrapped or passed. It keeps that cache until you redefine the function or change
+something that the function captures. Calling `cache_clear()` in your program does not affect executors.
+
+If the function captures a future, its cache lasts for only one task. For cached functions that are neither
+globals nor methods, an executor keeps only the 32 most recently received.
+
+On Python 3.14, annotations are evaluated when the task is submitted. An undefined name, such as one imported
+under `TYPE_CHECKING`, becomes an `annotationlib.ForwardRef`.
+
+In an executor, functions from the same module and client session share their globals, and classes share their
+attributes. Functions inside results have their own globals. The executor's `sys.modules["__main__"]` belongs
+to no client. Global locks, `threading.local` objects and context variables exist once per executor.
 """
 
 from __future__ import annotations

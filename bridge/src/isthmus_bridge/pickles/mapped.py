@@ -3,6 +3,18 @@
 What a task writes to a copy never reaches the file. So a writable array is pickled as its place in the file,
 and the receiver maps the file again, or fails if it does not have it. A read-only array can be copied without
 harm, and is, unless the receiver is sure to have the file.
+
+What the receiver gets for a memmap that:
+
+- is writable: a mapping of the same file. On another machine, or if the file has been removed or replaced, it
+  gets an `OSError`.
+- is read-only, has 1 MiB or more, and is passed to a call on an embedded cluster: a mapping of the same file,
+  which must stay unchanged until the task has run.
+- is read-only in any other case, or has the mode `"c"`: a copy.
+- maps a file that was already deleted: a copy, which is read-only if it is an argument.
+- goes to a cache, a queue, a topic, a cached result, or Swift: a copy.
+
+An array backed by any other shared memory, such as an `mmap.mmap`, is copied.
 """
 
 from __future__ import annotations

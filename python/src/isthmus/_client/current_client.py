@@ -35,6 +35,11 @@ def get_client() -> Client:
     - Anywhere else, as in a notebook, it is the only open client. Detached clients do not count.
 
     Raises `ClusterError` if no client or more than one is open, or if the task's cluster cannot be joined.
+
+    In a task, this also works in threads and forked processes. Any other child process connects with
+    `Client(os.environ["ISTHMUS_SCHEDULER"])`, without `keys`. A thread or callback that submits after its
+    task has ended may be refused. A task that waits by other means than Isthmus, `concurrent.futures` or
+    `await` releases its slot only after its process has been idle for 0.25 s.
     """
     client: Client = _current.current()
     return client
@@ -59,6 +64,11 @@ def choose_client(client: AnyClient | None, default: Literal["current", "embedde
 def choose_client(client: AnyClient | None, default: Literal["open"]) -> AnyClient | None: ...
 def choose_client(client: AnyClient | None, default: str = "current") -> AnyClient | None:
     """Resolve the `client=` parameter of a library that builds on Isthmus.
+
+    If you create an `isthmus.graph` graph or an `isthmus.viz` scene with a view, the view's options, such as
+    `priority` or `affinity`, apply to its tasks and to objects derived from it. The options `name`,
+    `backend`, `backend_options`, `result` and `cache` do not apply, and files are still read on the machines
+    that have them.
 
     Args:
         client: a client or a view, which is returned, or None for the current client. Anything else raises

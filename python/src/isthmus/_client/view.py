@@ -183,6 +183,17 @@ class View(Calls):
             elements that were read ahead.
 
             A detached client submits all calls at once, each as a task of its own, and cancels none.
+
+            A chunk is sized to run for 5 to 45 ms. Without `chunksize`, calls are not chunked if their
+            arguments contain a future or a NumPy array above 1 MiB. They are never chunked with
+            `idempotent=False` or a `concurrency`. If a chunk crashes its executor or its results do not fit
+            into an object store, it is split and its calls run again; after `shutdown`, its error is raised
+            instead.
+
+            The function is sent once. If a call modifies an object that belongs to it, such as the `self` of
+            a method, later calls in that executor see the change, and the client logs a warning. An attribute
+            that was missing or None may be set once without a warning. The check covers the 256 values
+            closest to the function, and of a library's objects only the public numbers, strings and arrays.
             """
             submitter = self._connection.session()
             timeout = in_seconds(timeout)
@@ -212,6 +223,22 @@ class View(Calls):
         unless it contains futures or the option `result` asks for another codec: then a task builds the
         value. The option `replicas` sets how many copies of a large value are kept. Blocks and fails like
         `submit`.
+
+        On one machine, NumPy arrays, pandas objects (including Arrow-backed ones), Arrow tables, Polars
+        frames and PyTorch CPU tensors arrive without a copy, with these restrictions:
+
+        - A tensor in shared memory cannot grow with `resize_`.
+        - Arrays of Python objects are copied. So are array subclasses that do not come from NumPy itself.
+        - A slice of an Arrow `dictionary` column includes the whole dictionary.
+        - Polars frames are shared through `pyarrow`. If the sender has `pyarrow`, the receiver needs it too.
+          If the sender does not have it, frames are copied. Columns of a type that Arrow lacks are always
+          copied.
+        - If a result has more than four arrays between 64 KiB and 1 MiB, they are copied into blocks of up to
+          64 MiB. Keeping one such array keeps its whole block in memory.
+
+        A slice transfers only its own data. A view that repeats its data, such as the result of
+        `np.broadcast_to`, arrives as such a view, and a read-only view stays read-only. An array from or to
+        Swift is copied in a chunk of `map`, a queue or a stream, and on an engine.
         """
         from .._tasks.requests.put import put
 

@@ -28,6 +28,11 @@ def get_devices() -> list[str]:
 
     The list is empty outside a task and if the task requested no gpu. If the task requested a share of a gpu,
     the list contains that gpu.
+
+    Libraries read that variable only once per process. Each executor therefore keeps one set of GPUs for its
+    lifetime, which the client's initializer sees too. GPU memory that a library keeps between tasks stays
+    allocated until the process exits, so the worker ends an idle executor before it gives that executor's
+    share of a GPU to another process.
     """
     from isthmus_bridge.executors import devices
 

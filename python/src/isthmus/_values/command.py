@@ -50,6 +50,25 @@ def command(
     The program runs on a worker, without a shell, and the value of its task is a `CommandResult`. The
     arguments of a call are appended to `args`, and its keywords replace those given here; `env` is merged.
 
+    Commands accept all task options except `mode`, `cache`, a `concurrency` above 1, and an engine as
+    `backend`. A command that serves a queue gets each message as its last argument. A Python task that takes
+    the result receives a plain dict. `--memory-max` applies to all of a command's processes together.
+
+    A program that writes more than 256 MiB to standard output is killed, and its task fails with
+    `NotSerializable`. The result has the last 1 MiB of standard error, and `CommandFailed` the last 4 KiB. If
+    a signal killed the program, the status is the negated signal number.
+
+    On a timeout or `cancel(running=True)`, the program and its descendants get SIGTERM. Any that remain after
+    three quarters of the `grace` period get SIGKILL. They are also killed when their executor or worker dies.
+    A process can survive only in these cases:
+
+    - It runs as another user, for example through `sudo`.
+    - The worker and the executor get SIGKILL at the same moment.
+    - The executor gets SIGKILL, and the process has both left its process group and cleared its environment.
+
+    If Slurm or systemd signals all of a worker's processes, the attempt counts as lost, even if the program
+    catches the signal and exits with status 0.
+
     Args:
         program: a path, or a name that is looked up in `PATH` on the worker.
         args: strings, bytes, paths, numbers, futures, or lists of them.

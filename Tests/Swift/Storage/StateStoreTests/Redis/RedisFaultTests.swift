@@ -6,7 +6,7 @@ import TestSupport
 import TestTraits
 import Testing
 
-/// The rows of the table in docs/reference/durability.md: what happens when Redis fails.
+/// The rows of the table in docs/reference/guarantees.md: what happens when Redis fails.
 @Suite(.exclusive, .needs(.redis)) struct RedisFaultTests {
     @Test func aRestartWithFsyncLosesNothing() throws {
         let redis = try RedisServer(RedisServer.durable)

@@ -1,6 +1,20 @@
 """Lets every debugger that derives from `pdb.Pdb` talk to the task's client, or go on if nobody is there.
 
 This needs no executor, so a driver's script uses it too. It does not import `pdb`, which takes long.
+
+The prompt has no history or completion, and `input()` outside the debugger does not reach the terminal. What
+a debugger does in special places:
+
+- a driver's script that has standard input, as under `isthmus run`: reads its commands there, as in Python,
+  and waits while that input is open. After its end, the rules above apply, except that `python -m pdb` quits
+  if nobody can answer, and that `quit` ends the script as in Python.
+- with an input of its own, like `Pdb(stdin=file, stdout=file)` or a remote debugger: uses that input.
+- an initializer, or a forked child of a task: logs its location and goes on.
+- a command that is not a driver, or a Python that a task starts anew: finds its input at the end, and raises
+  `BdbQuit`.
+- a Dask or Celery backend: `breakpoint()` logs its location and goes on; the other forms raise `BdbQuit` or
+  return at once.
+- a Ray backend: `breakpoint()` starts Ray's own debugger.
 """
 
 from __future__ import annotations

@@ -1,4 +1,13 @@
-"""The objects behind URLs, through fsspec or Arrow. Each error is an `OSError` without secrets."""
+"""The objects behind URLs, through fsspec or Arrow. Each error is an `OSError` without secrets.
+
+Arrow also reads the URLs that contain credentials or options, as in
+`s3://logs/a.csv?endpoint_override=minio:9000&scheme=http`. In a URL, `?` starts the query and is not a
+wildcard.
+
+`HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`, in upper or lower case, apply to web servers and to S3 through
+Arrow. Behind a proxy, S3 needs `AWS_REGION` or an explicit endpoint. Other schemes follow the rules of their
+fsspec packages.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,10 @@
 Servers compress files, ignore ranges, and send validators that change without the content, or stay although
 it changes. So a file is fetched as a whole and known by its SHA-256. The exception is a large file whose
 server has shown that it sends ranges under a strong and steady validator.
+
+Ranges are used for a file above 4 MiB if the server sends them uncompressed, with a stable, strong `ETag`, or
+with no `ETag` and a `Last-Modified` that is at least an hour old. Otherwise a text file is read as one piece,
+and a Parquet file is downloaded once for each piece. HTTP URLs cannot name folders or patterns.
 """
 
 from __future__ import annotations

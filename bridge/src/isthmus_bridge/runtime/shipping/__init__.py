@@ -1,1 +1,24 @@
-"""The code, folder and environment that a client brings to executors."""
+"""The code, folder and environment that a client brings to executors.
+
+`env` holds from the start of the process. Only names that begin with `ISTHMUS_`, values that are not UTF-8
+and the relative folders of `PYTHONPATH` are set afterwards, before the first task. If Python cannot start
+with the variables, the client's tasks go to other workers, or fail with `InitializerFailed`.
+
+- A client's first task on a worker finds only what the client has sent. Clients with equal settings share a
+  folder if no task has changed it by then. If they run at the same time, they see what each other's tasks
+  write afterwards.
+- Nested tasks and `detached` clients join the folder of their client as it is.
+- A served queue or a schedule counts as a client of its own. So do all jobs with one function and equal
+  settings, whoever has enqueued them, until about a minute after the last one.
+- A changed folder is removed when its last client leaves, and its executors end. The worker logs a warning
+  with the files that tasks have written there, except for hidden ones. An unchanged one stays for the next
+  run as long as it has an executor, whose modules and threads then stay too. `__pycache__` does not count as
+  a change.
+- A worker removes its folders when it ends. Those of a killed worker are removed when another one is made a
+  minute or more later.
+- Drivers have a folder for each attempt instead, which stays while what they have deployed uses it.
+
+The copies are read-only, unless the worker runs as root or the task is a driver. On a restart, the client's
+next task brings the changed files to a worker, which gives them a new folder and replaces the executors.
+Running tasks finish first, and no task loses an attempt.
+"""

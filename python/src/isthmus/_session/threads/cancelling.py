@@ -2,6 +2,21 @@
 
 A request reaches every task. An interrupt spares the tasks of a detached client and those of `attach`: who
 stops looking at a batch does not mean to end it.
+
+Cancelling many futures. When a Python client cancels one future after another, it *suspends* its existing
+tasks. The scheduler stops placing them and reports which have not started, so the client can answer further
+`cancel` calls without a round trip. The tasks resume 0.1 s after the last `cancel`.
+
+If the client is lost during a suspension, the scheduler cannot know which tasks the client has reported as
+cancelled. It cancels all suspended tasks and logs this. For that reason, clients of named batches and clients
+inside tasks never suspend their tasks.
+
+`cancel` takes one round trip for each call inside a task, and for jobs and the futures of a named batch.
+`cancel_all` takes a single round trip. Without `running`, it ends a task that awaits another attempt as lost.
+
+After a failover, only the workers know which idempotent tasks the previous scheduler had started. If a worker
+does not reconnect, all these tasks count as "may have run". This is always the case with an engine's backend,
+and with the worker inside `isthmus up`.
 """
 
 from __future__ import annotations

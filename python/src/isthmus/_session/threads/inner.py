@@ -1,7 +1,16 @@
 """Runs the tasks that the running task waits for, if the scheduler sends them here.
 
-It does so when too many tasks of the worker wait for others; see docs/reference/task-rules.md. Only the
+It does so when too many tasks of the worker wait for others; see docs/reference/guarantees.md. Only the
 main thread of an executor runs tasks, so it runs these as well, while it waits.
+
+Unrelated tasks never run inline, so they cannot delay the waiting task. Inline tasks nest at most 100 deep.
+If one ends the process, the waiting task runs again, and the tasks that it awaits then get their own
+processes. Nothing runs inline in a task that has a timeout below 10 s or has defined an initializer: that
+task lends its slot instead. A task that waits for itself, or for a task in which it runs inline, gets
+`RuntimeError`.
+
+An inline task sees the working directory, environment and other settings of a new task, and the waiting task
+gets its own back afterwards.
 """
 
 from __future__ import annotations

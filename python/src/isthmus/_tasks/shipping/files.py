@@ -1,4 +1,9 @@
-"""Finds and reads the files of `py_modules` and `working_dir`."""
+"""Finds and reads the files of `py_modules` and `working_dir`.
+
+Symbolic links are followed. Empty and hidden folders, hidden files, `__pycache__`, `node_modules`, virtual
+environments and folders with a `CACHEDIR.TAG` are skipped. Above the limits, the client raises
+`LimitExceeded` before it sends anything.
+"""
 
 from __future__ import annotations
 

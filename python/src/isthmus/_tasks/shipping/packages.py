@@ -1,4 +1,33 @@
-"""Checks `packages` and `project`, and makes the request that `isthmus_bridge.packages.plans` reads."""
+"""Checks `packages` and `project`, and makes the request that `isthmus_bridge.packages.plans` reads.
+
+The items of `packages`, in both clients:
+
+- `tax>=1`, `tax @ URL`, a URL, the path of an archive: a requirement. It may have an environment marker,
+  `--hash` and a comment.
+- a path that ends in `.txt`; an existing `.in` or `.lock` file; `-r PATH`: a requirements file in UTF-8 or
+  UTF-16. `project` also accepts a `.txt` or `.in` file. The suffix may be in capitals.
+- `-c PATH`: a constraints file.
+- `--index-url`, `--extra-index-url`, `--find-links`, `--no-index`: where packages come from. `${NAME}`
+  expands to an environment variable of the worker.
+- `--no-binary`, `--only-binary`, `--require-hashes`: as in uv. These options and `--hash` cannot be combined
+  with a project.
+- `--pre`, `--prefer-binary`, `--trusted-host`, `--use-feature`: no effect, because uv ignores them in a
+  requirements file. The client logs this.
+- `--group NAME`: a dependency group of the project.
+- `--refresh`: each worker that runs a task of this client builds a new environment. A lock file still
+  applies. Later clients also get the new environment, once the old one has been without clients for 10 s.
+
+A line may have several options, and their names may be abbreviated, as in pip. A backslash at its end joins
+it to the next line, also in the middle of a word. A line of which pip would ignore a part is refused by name:
+an option beside a requirement, `-r`, `-c` or `-e`, or a second value of an option. A path with spaces needs
+quotes unless it exists.
+
+`-r URL`, `pylock.toml`, and relative folders such as `-e .` are refused. Instead of `.[gpu]`, set `project`
+and add the item `NAME[gpu]`.
+
+Without a project, uv's settings come from the `uv.toml` or `tool.uv` table in the folder of the first
+requirements file, or in a parent folder.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,24 @@
 """Collects the files that uv would read, as `ProjectFiles.swift` does.
 
 A client has neither uv nor always a parser of TOML. So it sends what may matter, and the worker's uv chooses.
+
+What a worker uses for each kind of file on the client:
+
+- each `pyproject.toml` and `uv.toml` in the project's folder and its parents; the `pyproject.toml` of
+  workspace members and `path` sources; `uv.lock`; requirements files: a copy. The limit is 8 MiB per file and
+  16 MiB in total.
+- wheels and source archives named by a path or a `file:` URL: a copy, up to 16 MiB in total.
+- larger archives, folders of wheels, local indexes: its own files at the same path. A package is refused if
+  the last 16 KiB of its archive differ from the client's, or if it exists only in the client's folder.
+- a source folder, as in `tax @ file:///srv/tax`, or a path that the client does not have: its own files at
+  that path.
+- indexes in variables such as `UV_INDEX`, or in the user's or system's `uv.toml`: nothing. The client logs a
+  warning if a worker lacks one of these indexes.
+
+When one of these files changes, the next client gets a new environment. If the file exists only on the
+worker, the old environment must first be without clients for 10 s, unless you pass `--refresh`. Until then,
+the clients of the old environment log a warning that names the file. If you rebuild a wheel whose hash is in
+`uv.lock`, run `uv lock --upgrade-package NAME`.
 """
 
 from __future__ import annotations
