@@ -10,6 +10,7 @@ import subprocess
 import sys
 from importlib import metadata
 
+import cloudpickle
 import pytest
 from kit import wheels
 from kit.cluster import RELEASE, ROOT, eventually, is_alive
@@ -55,6 +56,19 @@ def test_it_is_cluster_executor_and_client_with_a_bare_python(program, tmp_path)
     offline = machine(tmp_path, python) | {"PIP_FIND_LINKS": ""}
     with Server(program, tmp_path, offline) as server:
         assert server.ask("python 1") == "ok 1"
+
+
+def test_a_cloudpickle_that_is_too_old_is_replaced_or_named(program, tmp_path):
+    python = bare_python(tmp_path)
+    old = next(python.parents[1].glob("lib/*/site-packages")) / "cloudpickle"
+    shutil.copytree(cloudpickle.__path__[0], old)
+    text = (old / "__init__.py").read_text()
+    (old / "__init__.py").write_text(text.replace(cloudpickle.__version__, "2.2.1"))
+    with Server(program, tmp_path, machine(tmp_path, python) | {"PIP_FIND_LINKS": ""}) as server:
+        assert server.ask("python 1") == "ok 1"
+        assert "pip install 'cloudpickle>=3.0'" in server.ask("stream abc")
+    with Server(program, tmp_path, machine(tmp_path, python)) as server:
+        assert server.ask("stream abc") == "ok a,b,c"
 
 
 @pytest.mark.parametrize(

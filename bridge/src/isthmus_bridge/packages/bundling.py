@@ -105,7 +105,7 @@ def _make(program: Path, folder: Path, request: bytes) -> None:
         raise plans.PackagesError(f"{folder} is in the resources that it would contain: name another folder")
     plan = plans.of(request) if request else None
     if fetched := essentials.fetch(needs_uv=plan is not None):
-        sys.path.append(str(fetched))
+        sys.path.insert(0, str(fetched))
     if plan is not None and plan.files and not Path(plan.folder).is_relative_to(program.parent):
         _say("note", f"{plan.folder} is no resource of the program, so you have to copy it along")
     folder.parent.mkdir(parents=True, exist_ok=True)

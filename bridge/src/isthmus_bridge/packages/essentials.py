@@ -4,8 +4,8 @@ A Swift program with IsthmusEmbedded runs this file before it starts its cluster
 asks for packages. The interpreter's own folders are never changed. It prints these lines:
 
     isthmus note TEXT
-    isthmus folder PATH   for `PYTHONPATH`. It has only what the interpreter lacks, so it hides nothing;
-                          those of a bundle are always used
+    isthmus folder PATH   for `PYTHONPATH`. It has only what the interpreter lacks, so it hides nothing
+                          but a cloudpickle that is too old; those of a bundle are always used
 """
 
 from __future__ import annotations
@@ -86,12 +86,33 @@ def _install(requirements: list[str], folder: Path) -> None:
     print(f"isthmus note installed {names} in {folder}")
 
 
+def _has_old_cloudpickle() -> bool:
+    from isthmus_bridge.base.oldest import OLDEST, numbers
+    from isthmus_bridge.executors.suitability import cloudpickle_version
+
+    is_there = importlib.util.find_spec("cloudpickle") is not None
+    return is_there and (0, 0, 0) < numbers(cloudpickle_version()) < numbers(OLDEST["cloudpickle"])
+
+
 def fetch(*, needs_uv: bool) -> Path | None:
     """The folder with what this interpreter lacks, if it lacks anything. Exits if that cannot be had."""
+    lacking = _lacking(needs_uv)
+    if _has_old_cloudpickle():
+        # Its owner may be unable to upgrade it: pip refuses to change the Python of a distribution.
+        newer = f"cloudpickle=={PINS['cloudpickle']}"
+        try:
+            return _fetched([*lacking, newer])
+        except SystemExit:
+            # Tasks that pickle nothing still run.
+            print(
+                f"isthmus note streams need a newer cloudpickle, which could not be fetched: install {newer}"
+            )
+    return _fetched(lacking) if lacking else None
+
+
+def _fetched(requirements: list[str]) -> Path:
     from isthmus_bridge.packages import cache, plans
 
-    if not (requirements := _lacking(needs_uv)):
-        return None
     # Machines may share a home folder.
     content = repr([requirements, sys.version_info[:2], platform.machine(), platform.libc_ver()])
     try:
