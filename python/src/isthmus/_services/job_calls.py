@@ -48,7 +48,7 @@ def unknown(job_id: str) -> UnknownJob:
     """The error for an id that the scheduler does not know."""
     return UnknownJob(
         f"there is no job {job_id!r}: the id is wrong, or it has ended longer ago than its `keep`, or it was "
-        "deleted or dropped for lack of room"
+        "deleted or dropped for lack of room, or the cluster has restarted without durable state"
     )
 
 

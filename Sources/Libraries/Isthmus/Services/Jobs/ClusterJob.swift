@@ -192,7 +192,8 @@ extension ServiceError {
         ServiceError(
             .notFound,
             "there is no job \"\(id.prefix(Limits.serviceNameBytesMax))\": the id is wrong, or the job has "
-                + "ended longer ago than its `keep`, or it was deleted or dropped for lack of room")
+                + "ended longer ago than its `keep`, or it was deleted or dropped for lack of room, or the "
+                + "cluster has restarted without durable state")
     }
 }
 
