@@ -16,6 +16,8 @@ PYTHON_SPELLING = re.compile(
 #: These are written to logs, are about Ray's own options, or are programs.
 OTHERS = ("has results of an older release", "asyncio.to_thread", "Ray refuses its options", "\nimport os")
 OTHERS += ("run_name=",)
+#: This is advice for Python source, whichever client calls it.
+OTHERS += (", columns=[",)
 #: These name arguments of Dask, or concern objects that only a Python client can submit.
 OTHERS += ('scheduler="threads"', "Pass lock=False", "this task runs outside of Ray", "Leave out text=True")
 

@@ -138,6 +138,7 @@ def test_the_build_does_none_of_the_work_of_a_module(folder, tmp_path):
         Size = enum.Enum("Size", {{"SMALL": "s"}})
         Id = typing.NewType("Id", int)
         @app.route("/")
+        def home(id: Id) -> int: ...
         def find(id: Id, size: Size, path: str = base / words, more: int = _load()) -> int: ...
         """
     assert (folder.build(shop=source, _parts="import flask\napp = flask.Flask('x')"), folder.said) == (0, "")
@@ -186,13 +187,72 @@ def test_a_batched_method_whose_calls_cannot_be_joined_is_refused(folder):
         "(self, x) -> list[int]": "it needs one signature whose hints are all values",
         "(self, x: list[int], y: tuple[int, int]) -> list[int]": "y has to be a list[...] without a default",
         "(self, x: list[int], y: list[int] | None) -> list[int]": "y has to be",
-        "(self, x: list[int], y: list[int] = []) -> list[int]": "y has to be",
+        "(self, x: list[int], y: list[int] = []) -> list[int]": "it has to say which of x, y have one",
+        "(self, x: list[int], y: list[int]) -> list[int]": "it has to say which of x, y have one element for "
+        'each caller, as in @isthmus.batched(2, columns=["x"])',
+        "(self, x: list[int] = []) -> list[int]": "x has to be a list[...] without a default",
         "(self, x: list[int], *y: int) -> list[int]": "y has to be",
     }
     methods = "".join(f"    @batched(2)\n    def f{at}{one}: ...\n" for at, one in enumerate(reasons))
     assert folder.build(shop=f"from isthmus import batched\nclass A:\n{methods}") == 1
     for at, reason in enumerate(reasons.values()):
         assert f"shop.py:{3 + 2 * at}:1: error: A.f{at} is batched, so {reason}" in folder.said
+
+
+def test_the_marker_names_the_columns_and_other_lists_are_settings(folder):
+    source = """
+        import isthmus
+        class A:
+            @isthmus.batched(2, columns=[{!r}])
+            def choose(self, labels: list[str], text: list[str], more: list[int] | None = None
+            ) -> list[str]: ...
+        """
+    assert (folder.build(shop=source.format("text")), folder.said) == (0, "")
+    assert "func choose(labels: [String], text: String, more: [Int]? = nil, options:" in folder.text
+    assert 'listSettings: ["0", "more"]' in folder.text
+    assert folder.build(shop=source.format("texts")) == 1
+    assert "have to be among labels, text, more, and texts is not" in folder.said
+
+
+def test_a_function_that_a_call_makes_is_a_warning_at_its_line(folder):
+    source = """
+        import functools, jax, logging, typing
+        def _scaler(by):
+            def scale(x: int) -> int: ...
+            return functools.cache(scale)
+        def _chosen() -> typing.Callable[[int], int]: ...
+        def _load():
+            return sorted([], key=lambda one: one)
+        def plain(x: int) -> int: ...
+        double = _scaler(2)
+        chosen = _chosen()
+        fast = jax.jit(plain)
+        _own, model, log = _scaler(3), _load(), logging.getLogger()
+        """
+    assert folder.build(shop=source) == 0
+    found = re.findall(r"shop.py:(\d+):1: warning: Swift gets no typed function (\w+)", folder.said)
+    assert found == [("9", "double"), ("10", "chosen"), ("11", "fast")]
+    assert len(folder.said.splitlines()) == len(found)
+
+
+def test_an_unknown_decorator_is_a_warning_where_it_could_hide_a_hint_that_matters(folder):
+    source = """
+        import enum, retrying, torch
+        Size = enum.Enum("Size", {"SMALL": "s"})
+        @retrying.retry
+        def plain(names: list[str], count: int | None) -> Size: ...
+        @retrying.retry(3)
+        def price(count: int, size: Size) -> int: ...
+        class Model:
+            @torch.no_grad()
+            def known(self, size: Size) -> int: ...
+            @retrying.retry
+            def area(self, sides: list[tuple[int, int]]) -> int: ...
+        """
+    assert folder.build(shop=source) == 0
+    found = re.findall(r"shop.py:(\d+):1: warning: .* retrying.retry of .*wraps, (\w+) arrives", folder.said)
+    assert found == [("5", "size"), ("10", "sides")]
+    assert len(folder.said.splitlines()) == len(found)
 
 
 def test_another_version_of_python_stops_the_build_with_one_sentence():

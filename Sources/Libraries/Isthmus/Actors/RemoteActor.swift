@@ -56,9 +56,11 @@ public struct RemoteActor: Sendable {
     ///   - encoder: has the name of the method, and its positional arguments.
     ///   - areLists: whether the arguments for a batched method are lists already.
     ///   - isOneInput: whether each of these has the one element of one input. The value is then no list.
+    ///   - listSettings: the keywords or positions of the lists that apply to the whole batch.
     nonisolated(nonsending) func submit(
         _ submission: MethodSubmission, _ options: TaskOptions, _ encoder: inout CallEncoder,
-        _ keywords: [String: any Encodable & Sendable], areLists: Bool, isOneInput: Bool = false
+        _ keywords: [String: any Encodable & Sendable], areLists: Bool, isOneInput: Bool = false,
+        listSettings: [String] = []
     ) async throws -> TaskHandle {
         if case .whole(let pool)? = pool {
             var kind = try pool.members.dispatcher.kind(of: submission.method, options)
@@ -66,7 +68,8 @@ public struct RemoteActor: Sendable {
                 // One of the lists may be a setting, such as the labels to choose from.
                 kind = CallKind(kind.method, kind.options, kind.call, batchSize: nil)
             }
-            var arguments = try encoder.finish(keywords, for: kind, areLists: areLists)
+            var arguments = try encoder.finish(
+                keywords, for: kind, areLists: areLists, listSettings: listSettings)
             if isOneInput { arguments.rows?.areLists = false }
             return try await pool.members.dispatcher.submit(kind, arguments)
         }

@@ -80,14 +80,16 @@ public struct PythonBinding {
     }
 
     nonisolated(nonsending) func result<Value: Decodable & Sendable>(
-        _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?, isOneInput: Bool = false
+        _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?, isOneInput: Bool = false,
+        listSettings: [String] = []
     ) async throws -> Value {
         let options = options ?? TaskOptions()
         let submission = try actor.submission(of: name, options)
         var encoder = CallEncoder(submission.function)
         for argument in try [name] + listed() { try encoder.append(argument) }
         let handle = try await actor.submit(
-            submission, options, &encoder, named(), areLists: true, isOneInput: isOneInput)
+            submission, options, &encoder, named(), areLists: true, isOneInput: isOneInput,
+            listSettings: listSettings)
         return try await RemoteTask<Value>(handle: handle).value
     }
 

@@ -136,7 +136,8 @@ public struct ActorPool: Sendable {
     /// Waits until the constructors of all actors have run, also those that are restarting.
     ///
     /// - Throws: the error of a constructor, also of one that keeps failing at restarts; why an actor has
-    ///   ended; `IsthmusError.invalidOptions` if `batching` names an unknown method; `CancellationError`.
+    ///   ended; `IsthmusError.invalidOptions` if `batching` names an unknown method, or lacks one that has
+    ///   `@isthmus.batched`; `CancellationError`.
     public func ready() async throws { try await members.ready() }
 
     /// Adds actors and waits until they are ready, or removes some as `replace` does. Actors that have ended

@@ -7,7 +7,7 @@ import Wire
 /// What one call adds to a batch: a list for each parameter.
 struct BatchRows: Sendable {
     private var columns: [[NeutralValue]]
-    /// By their places, the arguments beside lists that are none. Calls share a batch if these are equal.
+    /// By their places, the arguments that are no columns. Calls share a batch if these are equal.
     private var settings: [Int: NeutralValue] = [:]
     /// The names of the last columns.
     private let keywords: [NeutralValue]
@@ -15,15 +15,21 @@ struct BatchRows: Sendable {
     var areLists: Bool
     private(set) var count = 1
 
-    init(_ positional: [NeutralValue], _ named: [NeutralPair], for kind: CallKind, areLists: Bool)
-        throws(IsthmusError)
-    {
+    /// - Parameter listSettings: the keywords or positions of the lists that are no columns.
+    init(
+        _ positional: [NeutralValue], _ named: [NeutralPair], for kind: CallKind, areLists: Bool,
+        listSettings: [String] = []
+    ) throws(IsthmusError) {
+        func isSetting(_ place: Int) -> Bool {
+            let label = place < positional.count ? "\(place)" : named[place - positional.count].key.string
+            return listSettings.contains(label ?? "")
+        }
         (keywords, self.areLists, columns) = (named.map(\.key), areLists, [])
         var lengths: [Int] = []
         for value in positional + named.map(\.value) {
             if !areLists {
                 columns.append([value])
-            } else if case .array(let list) = value {
+            } else if case .array(let list) = value, listSettings.isEmpty || !isSetting(columns.count) {
                 columns.append(list)
             } else {
                 settings[columns.count] = value
@@ -89,11 +95,14 @@ struct PoolArguments: Sendable {
     /// - Parameter positional: the name of the method, then its arguments.
     init(
         _ positional: [NeutralValue], _ named: [NeutralPair], _ dependencies: NeutralDependencies,
-        for kind: CallKind, areLists: Bool
+        for kind: CallKind, areLists: Bool, listSettings: [String] = []
     ) throws(IsthmusError) {
         rows =
             kind.batchSize == nil
-            ? nil : try BatchRows(Array(positional.dropFirst()), named, for: kind, areLists: areLists)
+            ? nil
+            : try BatchRows(
+                Array(positional.dropFirst()), named, for: kind, areLists: areLists,
+                listSettings: listSettings)
         let arguments = rows?.arguments(of: kind.method) ?? .call(positional, named)
         call = try EncodedCall(arguments, dependencies, for: kind.call.function.kind)
     }

@@ -189,8 +189,10 @@ extension PoolDispatcher {
             {
                 replica.health = .ended(.refused(failure))
             }
-            if let missing = answer?["missing"]?.string {
-                let error = IsthmusError.invalidOptions("`batching` names an unknown method: \(missing)")
+            let missing = answer?["missing"]?.string.map { "`batching` names an unknown method: \($0)" }
+            let settings = serving?.passesSettings == true ? nil : answer?["settings"]?.string
+            if let problem = missing ?? settings ?? answer?["unbatched"]?.string {
+                let error = IsthmusError.invalidOptions(problem)
                 replica.refusal = error
                 replica.health = .ended(error)
             }

@@ -26,6 +26,8 @@ public struct ServingOptions: Hashable, Sendable {
     /// Programs that make a pool with the same name share its actors, `name-0`, `name-1` and so on. These live
     /// until `kill`: `close` only ends this program's use of them. It cannot be resized or replaced.
     public var name: String?
+    /// Whether the callers tell the columns of a batched method from its settings, as a `TypedPool` does.
+    var passesSettings = false
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(

@@ -49,6 +49,7 @@ extension Client {
                     + "the method with @isthmus.batched, so that its Swift types are those of single values")
         }
         serving.batching.merge(constructor.batching) { given, _ in given }
+        serving.passesSettings = true
         let pool = try await actorPool(
             constructor.function, constructor.arguments, keywords: constructor.arguments.keywords, size: size,
             options: options, serving: serving)
@@ -75,10 +76,13 @@ extension PythonBinding {
     }
 
     /// Calls a batched method of a pool with lists of one element, and with values for the whole batch.
+    ///
+    /// - Parameter listSettings: the keywords or positions of those values that may be lists themselves.
     nonisolated(nonsending) public func element<Value: Decodable & Sendable, Instance>(
-        _ type: Value.Type, in pool: TypedPool<Instance>, _ options: TaskOptions?
+        _ type: Value.Type, in pool: TypedPool<Instance>, _ options: TaskOptions?, listSettings: [String] = []
     ) async throws -> Value {
-        try await result(type, in: pool.actorPool.anyActor, options, isOneInput: true)
+        try await result(
+            type, in: pool.actorPool.anyActor, options, isOneInput: true, listSettings: listSettings)
     }
 
     /// Calls a generator of a pool.

@@ -56,9 +56,12 @@ struct CallEncoder {
 
     /// - Parameter areLists: whether the arguments for a batched method are lists already.
     mutating func finish(
-        _ keywords: [String: any Encodable & Sendable], for kind: CallKind, areLists: Bool = false
+        _ keywords: [String: any Encodable & Sendable], for kind: CallKind, areLists: Bool = false,
+        listSettings: [String] = []
     ) throws(IsthmusError) -> PoolArguments {
-        try PoolArguments(positional, try named(keywords), dependencies, for: kind, areLists: areLists)
+        try PoolArguments(
+            positional, try named(keywords), dependencies, for: kind, areLists: areLists,
+            listSettings: listSettings)
     }
 
     /// How many of the arguments are lists or arrays.

@@ -78,6 +78,45 @@ import Testing
         try await python.client.close()
     }
 
+    @Test func `A list that is no column is a setting of the whole batch`() async throws {
+        let python = try await IsthmusService.depot().started()
+        let pool = try await python.client.pool(v1, size: 1)
+        let labels = try await queued(
+            in: pool,
+            [
+                { try await pool.choose(labels: ["even", "odd"], text: "tea", ends: ["!"]) },
+                { try await pool.choose(labels: ["even", "odd"], text: "mate", ends: ["!"]) },
+                { try await pool.choose(labels: ["any"], text: "tea", ends: ["!"]) },
+                { try await pool.choose(labels: ["any"], text: "tea", ends: ["?"]) },
+            ])
+        #expect(labels.map { $0?.text } == ["odd!", "even!", "any!", "any?"])
+        #expect(labels.map { $0?.batch } == [2, 2, 1, 1])
+        try await python.client.close()
+    }
+
+    @Test func `An untyped pool refuses a marked method that it would call wrongly`() async throws {
+        let python = try await IsthmusService.depot().started()
+        let client = try await python.client
+        let plain = try await client.actorPool(.python("depot:Ruler"), size: 1)
+        var error = await #expect(throws: IsthmusError.self) {
+            try await plain.call("measure", "tea", as: [Int].self).value
+        }
+        #expect(error?.description.contains(#"{"measure": 4}"#) == true)
+        await #expect(throws: IsthmusError.self) { try await plain.ready() }
+        try await plain.kill()
+
+        let named = try await client.actorPool(
+            .python("depot:Ruler"), size: 1, serving: ServingOptions(batching: ["measure": 4]))
+        #expect(try await named.call("measure", "tea", as: Int.self).value == 3)
+        try await named.kill()
+
+        let serving = ServingOptions(batching: ["classify": 4, "cut": 8, "choose": 8])
+        let mixed = try await client.actorPool(.python("depot:Classifier"), "v1", size: 1, serving: serving)
+        error = await #expect(throws: IsthmusError.self) { try await mixed.ready() }
+        #expect(error?.description.contains("is batched and has settings") == true)
+        try await python.client.close()
+    }
+
     @Test func `A pool keeps its version and size when the cluster restarts, and ends after the server`()
         async throws
     {

@@ -77,12 +77,15 @@ def call(method: str, /, *args: Any, **kwargs: Any) -> Any:
     return resident.around(functools.partial(bound, *args, **kwargs))
 
 
-def _answer_probe(needed: Iterable[str]) -> dict[str, Any]:
-    """Say which code the actor has, and whether it lacks one of the methods that its pool needs."""
+def _answer_probe(needed: tuple[str, ...]) -> dict[str, Any]:
+    """Say which code the actor has, and whether the methods that its pool batches fit its class."""
+    from isthmus_bridge.values.hints.batching import objections
+
     for method in needed:
         if not callable(getattr(resident.instance, method, None)):
             return {"missing": str(_not_callable(method))}
-    return {"modules": _own_modules()}
+    kind: type = type(resident.instance)
+    return {"modules": _own_modules(), **objections(kind, needed)}
 
 
 @functools.cache

@@ -24,7 +24,7 @@ from .member_target import MemberTarget
 from .queueing.core import ENDED, READY, UNKNOWN
 from .queueing.front import Front
 from .queueing.members import Replica
-from .serving import Serving
+from .serving import Serving, ServingWithSettings
 from .version import Version, present_code
 
 _log: Final = logging.getLogger("isthmus")
@@ -62,6 +62,7 @@ class Membership:
 
     def _follow(self, front: Front, member: Replica, version: Version | None) -> None:
         member.needed_methods = tuple(self.serving.batching) if self.serving else ()
+        member.passes_settings = isinstance(self.serving, ServingWithSettings)
         if version is not None:
             member.modules = version.modules
         health.Watch(self, front, member)

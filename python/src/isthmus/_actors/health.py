@@ -166,6 +166,10 @@ def take_answer(member: Replica, answer: object, engine: Engine) -> bool:
     if "missing" in answer:
         member.refusal = AttributeError(f"batching names an unknown method: {answer['missing']}")
         return False
+    settings = None if member.passes_settings else answer.get("settings")
+    if problem := settings or answer.get("unbatched"):
+        member.refusal = TypeError(problem)
+        return False
     modules = answer.get("modules", {})
     edited = [name for name, checksum in modules.items() if member.modules.get(name, checksum) != checksum]
     member.modules.update(modules)

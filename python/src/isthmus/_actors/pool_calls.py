@@ -18,6 +18,7 @@ from . import limits
 from .changes import Membership
 from .mapping import Feeder
 from .queueing.members import Form
+from .serving import ServingWithSettings
 from .target import Target, check_call_options
 from .version import Version
 
@@ -90,7 +91,11 @@ class PoolCalls:
         if not values:
             raise TypeError(f"{form} takes batches, so each call needs at least one argument")
         if not self._has_lists:
-            return front.submit_rows(form, [(value,) for value in values], names, is_bulk, False)
+            serving = membership.serving
+            settings: tuple[int, ...] = ()
+            if isinstance(serving, ServingWithSettings) and method in serving.layouts:
+                settings = serving.layouts[method].settings(len(args), names)
+            return front.submit_rows(form, [(value,) for value in values], names, is_bulk, False, settings)
         if len(values) > 1 or not isinstance(values[0], (list, tuple)):
             # One of several lists may be a setting, such as the labels to choose from. Futures and arrays are
             # not taken apart here. So the caller's batch is a task of its own.

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from isthmus_bridge.values.hints.batching import batched
+from isthmus_bridge.values.hints.batching import Layout, batched
 
 from .._base.durations import Duration, checked_seconds
 from .._services.handle import check_integer, check_name
@@ -51,6 +51,13 @@ class Serving:
             check_name("a pool", self.name)
         object.__setattr__(self, "batching", dict(self.batching))
         object.__setattr__(self, "batch_wait", seconds)
+
+
+@dataclass(frozen=True)
+class ServingWithSettings(Serving):
+    """That of a class whose marked methods have other parameters beside their columns."""
+
+    layouts: Mapping[str, Layout] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

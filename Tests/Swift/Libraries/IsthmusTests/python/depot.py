@@ -71,9 +71,19 @@ class Classifier:
     def classify(self, invoice: list[Invoice]) -> list[Label]:
         return [Label(f"{self._weights}:{10 // one.order}", len(invoice)) for one in invoice]
 
-    @isthmus.batched(8)
+    @isthmus.batched(8, columns=["text", "suffix"])
     def cut(self, text: list[str], suffix: list[str], length: int = 2) -> list[Label]:
         return [Label(one[:length] + end, len(text)) for one, end in zip(text, suffix, strict=True)]
 
+    @isthmus.batched(8, columns=["text"])
+    def choose(self, labels: list[str], text: list[str], ends: tuple[str, ...] = ()) -> list[Label]:
+        return [Label(labels[len(one) % len(labels)] + "".join(ends), len(text)) for one in text]
+
     def spell(self, text: str) -> Iterator[str]:
         yield from text
+
+
+class Ruler:
+    @isthmus.batched(4)
+    def measure(self, text: list[str]) -> list[int]:
+        return [len(one) for one in text]

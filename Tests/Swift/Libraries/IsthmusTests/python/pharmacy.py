@@ -69,7 +69,7 @@ class Labeller:
     def scale(self, dose: list[Dose], factor: float = 2.0, form: Form = Form.SYRUP) -> list[Dose]:
         return [Dose(one.drug, one.milligrams * factor, form) for one in dose]
 
-    @isthmus.batched(8)
+    @isthmus.batched(8, columns=["words", "letter"])
     def count(self, words: list[list[str]], /, *, letter: list[str]) -> list[tuple[int, str]]:
         return [("".join(some).count(one), one) for some, one in zip(words, letter, strict=True)]
 

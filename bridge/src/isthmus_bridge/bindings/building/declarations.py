@@ -9,11 +9,14 @@ from __future__ import annotations
 import ast
 import builtins
 import functools
+import inspect
+import re
 import sys
+import textwrap
 from collections.abc import Callable
 from importlib.machinery import EXTENSION_SUFFIXES, ExtensionFileLoader, FileFinder, SourceFileLoader
 from pathlib import Path
-from types import CodeType, ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final
 
 from isthmus_bridge.bindings.building.stand_ins import StandIn, decorated
@@ -48,6 +51,8 @@ _HELPERS: Final = "_isthmus_declarations"
 
 #: The modules of the folder that were imported.
 modules: Final[list[ModuleType]] = []
+#: The results of the calls that did not run, and that look as if they make a function.
+made_functions: Final[list[StandIn]] = []
 
 
 def permitted(function: Any, text: str) -> Any:
@@ -59,7 +64,38 @@ def permitted(function: Any, text: str) -> Any:
     )
     if is_declaring and not isinstance(function, functools.partial):
         return function
-    return lambda *_, **__: StandIn(f"{text}()")
+
+    def skip(*arguments: Any, **_: Any) -> StandIn:
+        result = StandIn(f"{text}()")
+        if _makes_function(function, arguments):
+            made_functions.append(result)
+        return result
+
+    return skip
+
+
+def _makes_function(function: Any, arguments: tuple[Any, ...]) -> bool:
+    """Whether a call wraps a function or returns a closure. Most others make a model, a path or a logger."""
+    if not isinstance(function, (StandIn, FunctionType)):
+        return False
+    if arguments and isinstance(arguments[0], FunctionType):
+        return True
+    try:
+        node = ast.parse(textwrap.dedent(inspect.getsource(function))).body[0]
+    except (OSError, TypeError, SyntaxError):
+        return False
+    if not isinstance(node, ast.FunctionDef):
+        return False
+    inner = {one.name for part in node.body for one in ast.walk(part) if isinstance(one, sources.FUNCTIONS)}
+
+    def is_function(value: ast.expr | None) -> bool:
+        if isinstance(value, ast.Call):
+            return ast.unparse(value.func).endswith("partial") or any(map(is_function, value.args[:1]))
+        return isinstance(value, ast.Lambda) or (isinstance(value, ast.Name) and value.id in inner)
+
+    is_hinted = node.returns is not None and re.match(r"['\w.]*Callable\b", ast.unparse(node.returns))
+    returns = (one.value for one in ast.walk(node) if isinstance(one, ast.Return))
+    return bool(is_hinted) or any(map(is_function, returns))
 
 
 def attempt(expression: Callable[[], Any], text: str) -> Any:
@@ -76,7 +112,7 @@ def decorating(decorator: Callable[[Any], Any]) -> Callable[[Any], Any]:
     def decorate(declared: Any) -> Any:
         if not isinstance(result := decorator(declared), StandIn):
             return result
-        if isinstance(declared, type):
+        if isinstance(declared, (type, FunctionType)):
             decorated[declared] = result.__name__
         return declared
 

@@ -10,18 +10,23 @@ import re
 import shutil
 import sys
 import traceback
+from collections import abc
 from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType
-from typing import Any
+from typing import Any, Final
 
 from isthmus_bridge.bindings import output
 from isthmus_bridge.bindings.building import declarations, stand_ins
-from isthmus_bridge.bindings.to_swift import modules
+from isthmus_bridge.bindings.to_swift import mappings, modules
 from isthmus_bridge.bindings.to_swift.reading import packages, sources
 from isthmus_bridge.bindings.to_swift.writing import files
 from isthmus_bridge.bindings.to_swift.writing.work import Problem, Work
 from isthmus_bridge.values.hints import records, signatures
+from isthmus_bridge.values.hints.forms import ANY, FIXED, NONE, UNION, UNKNOWN, Hint
+
+#: The decorators of these libraries, such as `torch.no_grad`, use `functools.wraps`.
+_KEEPING_HINTS: Final = ("torch", "isthmus")
 
 
 class _Refusal(Exception):
@@ -113,7 +118,11 @@ def _generate(folder: Path) -> tuple[str, list[Problem]]:
     work = Work()
     texts: dict[str, str] = {}
     for module in found:
-        if packages.Namespace(module.__name__, module, []).is_empty:
+        space = packages.Namespace(module.__name__, module, [])
+        for one in space.walk():
+            _warn_of_made_functions(one.module)
+            work.problems += _assumed_signatures(one)
+        if space.is_empty:
             continue
         if (name := modules.type_name(module.__name__)) in texts:
             raise _Refusal(f"{module.__file__}:1:1", f"another module is also {name} in Swift: rename one")
@@ -126,6 +135,50 @@ def _generate(folder: Path) -> tuple[str, list[Problem]]:
         )
     lacking = [Problem(kind, text, is_error=True) for kind in work.classes if (text := _lacking(kind))]
     return "\n".join(texts.values()), lacking or work.problems
+
+
+def _warn_of_made_functions(module: ModuleType) -> None:
+    written = sources.source_of(module.__name__).body.bound
+    for name, value in vars(module).items():
+        is_public = name in module.__all__ if hasattr(module, "__all__") else name[0] != "_"
+        if is_public and name in written and any(value is one for one in declarations.made_functions):
+            print(
+                f"{module.__file__}:{written[name][-1].lineno}:1: warning: Swift gets no typed function "
+                f"{name}, because the build does not run {value.__name__}: write a def with hints that calls "
+                "the result, or start the name with an underscore",
+                file=sys.stderr,
+            )
+
+
+def _assumed_signatures(space: packages.Namespace) -> Iterator[Problem]:
+    """A wrong call or result fails by itself. Hidden hints do not: an enum would arrive as its string."""
+    functions = [getattr(space.module, name) for name in space.members]
+    for kind in space.classes.values():
+        names = ["__init__", "__call__", *(name for name in dir(kind) if name[0] != "_")]
+        functions += [inspect.getattr_static(kind, name, None) for name in names]
+    for member in functions:
+        function = signatures.target(member)[0]
+        decorator = stand_ins.decorated.get(function) if inspect.isfunction(function) else None
+        if decorator is None or sources.top(decorator) in _KEEPING_HINTS:
+            continue
+        signature = signatures.Signature(function, None)
+        if built := [one.name for one in signature.parameters if _is_built(signature.hint(one))]:
+            yield Problem(
+                function,
+                f"the build cannot run the decorator {decorator} of {function.__name__}. Unless that uses "
+                f"functools.wraps, {built[0]} arrives as a plain string, number, list or dict: install its "
+                "package for the build, or call the decorated function from one without a decorator",
+            )
+
+
+def _is_built(hint: Hint | None) -> bool:
+    """Whether an argument is of this type only if the worker finds the hint."""
+    if hint is None or hint in (ANY, NONE) or hint.origin in (bool, int, float, str, bytes, UNKNOWN):
+        return False
+    if hint.origin in (list, dict, abc.Sequence, abc.Mapping, abc.Iterable, UNION):
+        return any(map(_is_built, hint.args))
+    is_array = mappings.simple(hint) == "NDArray"
+    return not is_array and (isinstance(hint.origin, type) or hint.origin == FIXED)
 
 
 def _lacking(kind: type) -> str:

@@ -17,8 +17,8 @@ from isthmus_bridge.values.hints.scopes import Absent
 
 _OPERATORS: Final = "add radd sub rsub mul rmul truediv rtruediv floordiv mod pow neg lt le gt ge getitem"
 
-#: For each class that a stand-in has decorated, and for each base that stands in, the name of the stand-in.
-decorated: Final[dict[type, str]] = {}
+#: The name of the stand-in, for each class or function that one has decorated, and for each base that is one.
+decorated: Final[dict[Any, str]] = {}
 bases: Final[dict[type, str]] = {}
 
 

@@ -41,6 +41,18 @@ class Columns(NamedTuple):
     size: int
     #: The arguments of a task of its own, in case the value of a late call should stay in the cluster.
     alone: Packed | None = None
+    #: The places of the parameters that take one value for the whole batch.
+    settings: tuple[int, ...] = ()
+
+    def settings_key(self) -> tuple[Any, ...]:
+        """Equal only for calls whose settings a method cannot tell apart, as it can 1, 1.0 and True."""
+        return tuple(_key(self.values[place][0]) for place in self.settings) if self.settings else ()
+
+
+def _key(value: Any) -> Any:
+    if type(value) is Packed:
+        return (Packed, value.data, *map(bytes, value.buffers))
+    return (type(value), repr(value) if type(value) in (float, complex) else value)
 
 
 def whole(
@@ -62,7 +74,12 @@ def whole(
 
 
 def columns(
-    engine: Engine, lists: Sequence[Sequence[Any]], names: tuple[str, ...], is_swift: bool, late: Late
+    engine: Engine,
+    lists: Sequence[Sequence[Any]],
+    names: tuple[str, ...],
+    is_swift: bool,
+    late: Late,
+    settings: tuple[int, ...] = (),
 ) -> Columns | None:
     """A caller's values for each parameter. None if there are other futures among them."""
     values, size = [], 0
@@ -90,7 +107,7 @@ def columns(
         values.append(column)
     if size > limits.PAYLOAD_BYTES_MAX:
         raise LimitExceeded(too_large(size), size)
-    return Columns(values, names, size)
+    return Columns(values, names, size, None, settings)
 
 
 def filled(engine: Engine, given: Packed | Columns, late: Sequence[Any], is_swift: bool) -> Packed | Columns:
@@ -134,6 +151,8 @@ def joined(method: str, parts: Sequence[Columns], is_swift: bool, keep: Keep) ->
             data = b"".join([_MAP, b"\0\2", neutral.pack("args"), data, neutral.pack("kwargs"), keywords])
         return Packed(data, [], [])
     lists = [[_loaded(one) if type(one) is Packed else one for one in column] for column in lists]
+    for place in parts[0].settings:
+        lists[place] = lists[place][0]
     call = (method, *lists[:positional]), dict(zip(names, lists[positional:], strict=True))
     buffers: list[pickle.PickleBuffer] = []
     data = pickle.dumps(call, PROTOCOL, buffer_callback=buffers.append)

@@ -110,16 +110,18 @@ class Front(Dispatcher):
         names: tuple[str, ...],
         is_bulk: bool,
         has_lists: bool,
+        settings: tuple[int, ...] = (),
     ) -> Future[Any]:
         """Add a part of a batch: a list for each parameter. The last parameters have these names."""
         self._check(is_bulk)
         is_swift, count = form.function is None, len(lists) - len(names)
         late: Late = {}
         try:
-            part: Any = arguments.columns(self.engine, lists, names, is_swift, late)
+            part: Any = arguments.columns(self.engine, lists, names, is_swift, late, settings)
             if part is None or (late and not all(isinstance(one, BatchedFuture) for one in late)):
-                named = dict(zip(names, map(list, lists[count:]), strict=True))
-                args = (form.method, *map(list, lists[:count]))
+                given = [one[0] if place in settings else list(one) for place, one in enumerate(lists)]
+                named = dict(zip(names, given[count:], strict=True))
+                args = (form.method, *given[:count])
                 alone = collecting(late, arguments.whole, self.engine, args, named, is_swift, bytes)
                 part = alone if part is None else part._replace(alone=alone)
         except LimitExceeded:
@@ -134,7 +136,7 @@ class Front(Dispatcher):
             return self.submitter.failed(not_serializable(self.engine, error, method, values[:count], shown))
         call: BatchedFuture[Any] = BatchedFuture(self.engine, self, form, part, _monotonic())
         is_alone = type(part) is Packed
-        call.group = object() if is_alone else (form.batch_key, count, names)
+        call.group = object() if is_alone else (form.batch_key, count, names, part.settings_key())
         call.size = part.size
         call.batch, call.rows, call.is_bulk = None, len(lists[0]), is_bulk
         if has_lists:

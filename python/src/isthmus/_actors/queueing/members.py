@@ -55,6 +55,8 @@ class Replica(Member[Any]):
         self.failed_starts = 0
         #: The methods that are to take batches.
         self.needed_methods: tuple[str, ...] = ()
+        #: Whether its pool tells the columns of a batched method from its settings.
+        self.passes_settings = False
         #: The checksums of the modules of its version, which its equals share.
         self.modules: dict[str, int] = {}
         #: If it has ended as a member but may still live: the error of the calls that no other member takes.

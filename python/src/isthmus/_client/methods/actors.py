@@ -104,12 +104,12 @@ def actor_pool(
     the constructor's arguments, for `ActorPool.resize`. Methods with `@isthmus.batched` are always batched.
     """
     from isthmus_bridge.tasks.actors import class_of
-    from isthmus_bridge.values.hints.batching import marked_methods
+    from isthmus_bridge.values.hints.batching import layouts_of, marked_methods
 
     from ..._actors.creation import Settings
     from ..._actors.limits import POOL_SIZE_MAX
     from ..._actors.pool import ActorPool
-    from ..._actors.serving import Serving
+    from ..._actors.serving import Serving, ServingWithSettings
     from ..._actors.version import Version, present_code
     from ..._services.handle import check_integer
 
@@ -121,6 +121,8 @@ def actor_pool(
     given = own.batching if own else {}
     if marked := marked_methods(class_of(cls), given):
         own = replace(own or Serving(), batching={**marked, **given})
+    if layouts := layouts_of(class_of(cls)):
+        own = ServingWithSettings(**vars(own), layouts=layouts)
     if own is not None and concurrency is None and recipe.concurrency > 1:
         # An actor with room for a thousand calls would leave none waiting, to be batched or refused.
         settings = Settings(restarts=restarts, concurrency=1, repeat_calls=repeat_calls)
@@ -131,6 +133,8 @@ def actor_pool(
     def recipe_for(other: Callable[..., Any]) -> Recipe:
         if changed := marked.keys() ^ marked_methods(class_of(other), given).keys():
             raise TypeError(f"{min(changed)} is batched in only one of the two versions: make another pool")
+        if layouts_of(class_of(other)) != layouts:
+            raise TypeError("the batched methods of the two versions have other settings: make another pool")
         return recipe_of(self, other, settings)
 
     version = Version(recipe_for, recipe, args, kwargs, present_code(self))

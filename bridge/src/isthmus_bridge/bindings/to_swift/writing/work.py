@@ -128,11 +128,13 @@ class Work:
         names = SPECIAL | spelling.Names(_OF_POOLS).members(found.keys() - SPECIAL.keys())
         methods: list[list[str]] = []
         for key, method in found.items():
-            if key in sizes and (reason := _against_batching(holder, method)):
+            try:
+                columns = _columns(holder, method, getattr(kind, key)) if key in sizes else []
+            except TypeError as reason:
                 text = f"{kind.__name__}.{key} is batched, so {reason}"
                 self.problems.append(Problem(getattr(kind, key), text, is_error=True))
             else:
-                methods += _pool_methods(holder, method, names[key], is_batched=key in sizes)
+                methods += _pool_methods(holder, method, names[key], columns)
         makers = list(_makers(holder, kind, sizes))
         if not (makers and methods):
             return []
@@ -172,21 +174,24 @@ def _makers(holder: Holder, kind: type, sizes: dict[str, int]) -> Iterator[list[
         yield [*about, *marks, *block(head, call.expression(name, "", ending, effects=""))]
 
 
-def _pool_methods(holder: Holder, method: Method, name: str, *, is_batched: bool) -> Iterator[list[str]]:
-    inputs = method.overloads[0].inputs
-    columns = {one.name for one in inputs if is_batched and batching.is_column(one.hint)}
+def _pool_methods(holder: Holder, method: Method, name: str, columns: list[str]) -> Iterator[list[str]]:
     # Without other arguments, the pool makes the lists. With them, it joins lists of one element.
-    has_others = is_batched and len(columns) < len(inputs)
-    if is_batched:
-        method = method._replace(overloads=[_single(method.overloads[0])])
+    has_others = bool(columns) and any(one.name not in columns for one in method.overloads[0].inputs)
+    if columns:
+        method = method._replace(overloads=[_single(method.overloads[0], columns)])
     for call, marks in _with_values(holder, method):
+        settings = []
         for at, one in enumerate(call.overload.inputs):
             if has_others and one.name in columns:
                 call.arguments[at] = re.sub(r'\((.*?)(, as: "\w+")?\)$', r"([\1]\2)", call.arguments[at])
+            elif has_others and _may_be_array(one.hint or NONE):
+                is_keyword = call.arguments[at].endswith(f", as: {quoted(one.name)})")
+                settings.append(quoted(one.name if is_keyword else str(at)))
         kind, is_stream = _result(call)
         options = call.names.claim("options", "taskOptions")
         result = kind
-        ending = f"{'element' if has_others else 'value'}({kind}.self, in: self, {options})"
+        more = f", listSettings: [{', '.join(settings)}]" if settings else ""
+        ending = f"{'element' if has_others else 'value'}({kind}.self, in: self, {options}{more})"
         if is_stream:
             result = f"RemoteStream<{kind}>"
             ending = f"stream(in: self, {options})"
@@ -254,28 +259,39 @@ def _may_be_array(hint: Hint) -> bool:
     )
 
 
-def _against_batching(holder: Holder, method: Method) -> str:
-    """What the method has to change; empty if a pool can join its calls."""
+def _columns(holder: Holder, method: Method, function: Any) -> list[str]:
+    """Raises `TypeError` with what the method has to change, unless a pool can join its calls."""
     overloads = method.overloads
     if len(overloads) > 1 or not _with_values(holder, method):
-        return "it needs one signature whose hints are all values, such as (texts: list[str]) -> list[float]"
+        raise TypeError(
+            "it needs one signature whose hints are all values, such as (texts: list[str]) -> list[float]"
+        )
     inputs, result = overloads[0].inputs, overloads[0].result or NONE
     if not any(batching.is_column(one.hint) for one in inputs):
-        return "it needs a parameter list[...], with one element for each caller"
+        raise TypeError("it needs a parameter list[...], with one element for each caller")
     if not batching.is_column(result) and mappings.simple(result) != "NDArray":
-        return f"it has to return list[...], with one element for each caller, not {result}"
+        raise TypeError(f"it has to return list[...], with one element for each caller, not {result}")
+    columns = batching.columns_of(function, {one.name: one.hint for one in inputs})
     for one in inputs:
-        is_fit = one.is_required if batching.is_column(one.hint) else not _may_be_array(one.hint or NONE)
-        if one.is_variadic or not is_fit:
-            return f"{one.name} has to be a list[...] without a default, or a single value such as a number"
-    return ""
+        if one.is_variadic:
+            raise TypeError(f"{one.name} has to be one parameter, without a star")
+        if one.name in columns and not (one.is_required and batching.is_column(one.hint)):
+            raise TypeError(f"{one.name} has to be a list[...] without a default")
+        # An array or an optional list may have been meant as a column.
+        is_unclear = one.name not in columns and _may_be_array(one.hint or NONE)
+        if is_unclear and batching.named_columns(function) is None:
+            raise TypeError(
+                f"{one.name} has to be a list[...] without a default. If it is a setting of the whole batch, "
+                f'write @isthmus.batched({batching.size_of(function)}, columns=["{columns[0]}"])'
+            )
+    return columns
 
 
-def _single(overload: Overload) -> Overload:
+def _single(overload: Overload, columns: list[str]) -> Overload:
     """What one caller passes and gets."""
 
     def element(one: Input) -> Input:
-        if one.hint is None or not batching.is_column(one.hint):
+        if one.hint is None or one.name not in columns:
             return one
         return one._replace(hint=one.hint.arg(0), built_as=one.hint.arg(0))
 
