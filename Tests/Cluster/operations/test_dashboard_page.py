@@ -146,6 +146,88 @@ def test_an_operator_finds_a_failed_job_and_runs_it_again(cluster, page, tmp_pat
     )
 
 
+def test_a_bulk_action_takes_the_jobs_that_its_dialog_has_counted(cluster, page):
+    dashboard = Dashboard.start(cluster)
+    cluster.worker()
+    client = cluster.client()
+
+    def failed(error, key, **options):
+        job = client.enqueue(print_and_fail, error, key=key, **options)
+        eventually(lambda: job.status().ended, "it fails")
+        return job
+
+    def attempts(*jobs):
+        eventually(lambda: all(job.status().ended for job in jobs), "they end")
+        return [job.status().attempt for job in jobs]
+
+    outage = [failed(f"HTTP 503 for order {number}", f"order-{number}") for number in range(3)]
+    charge = failed("HTTP 503 for order 3", "order-3", idempotent=False)
+    declined = failed("HTTP 402 for order 4", MARKUP)
+    page.goto(dashboard.url)
+    page.locator(".tile", has_text="jobs").get_by_text("5 failed").click()
+    groups = page.locator(".card", has_text="Failed jobs by error").locator("tbody tr")
+    rows = page.locator(".card", has_text="Latest jobs").locator("tbody tr")
+    expect(groups.locator("td:first-child")).to_have_text(["4 jobs", "1 job"])
+    for text, job in [(MARKUP, declined), (charge.id, charge), ("order-1", outage[1])]:
+        page.get_by_role("searchbox").fill(text)
+        expect(rows.locator("code")).to_have_text([job.id])
+        expect(rows.locator("[data-title=Key]")).to_have_text([job.status().key])
+
+    page.get_by_role("searchbox").fill("503")
+    expect(rows).to_have_count(4)
+    button(page, "Retry failed").click()
+    dialog = page.get_by_role("dialog")
+    expect(dialog).to_contain_text("Retry 4 failed jobs")
+    expect(dialog).to_contain_text("Not idempotent: 1 job")
+    late = failed("HTTP 503 for order 5", "order-5")
+    button(page, "Retry the other 3").click()
+    expect(dialog).to_be_hidden()
+    assert attempts(*outage, charge, declined, late) == [2, 2, 2, 1, 1, 1]
+
+    visit(page, "jobs?state=failed")
+    groups.get_by_role("link", name="5 jobs").click()
+    expect(rows).to_have_count(5)
+    for name in ["Retry all", "Retry all 5"]:
+        button(page, name).click()
+    expect(dialog).to_be_hidden()
+    assert attempts(*outage, charge, declined, late) == [3, 3, 3, 2, 1, 2]
+
+    button(page, "Delete all").click()
+    expect(dialog).to_contain_text("Delete 5 failed jobs")
+    late.delete()
+    button(page, "Delete them").click()
+    expect(dialog).to_contain_text("Changed 4 jobs, not 5")
+    assert [status.id for status in client.jobs()] == [declined.id]
+
+
+def test_an_operator_ends_a_delay_and_a_backoff(cluster, page, tmp_path):
+    dashboard = Dashboard.start(cluster)
+    cluster.worker()
+    client = cluster.client()
+    delayed = client.enqueue(abs, -1, delay=7200)
+    patient = client.enqueue(job_tasks.invoice, tmp_path, 7, retries=1, backoff=3600)
+    page.goto(f"{dashboard.url}#jobs")
+    row = page.locator("tr", has_text=patient.id)
+    expect(row).to_contain_text("has no database")
+    expect(row.locator("[data-title^=Due]")).to_contain_text(re.compile(r"in \d+ (min|h)"))
+    (tmp_path / "database").touch()
+    button(row, "Run now").click()
+    button(page, "Run job now").click()
+    assert patient.result(60) == 2
+    for name in ["Scheduled", "Run all now", "Run them now"]:
+        button(page, name).click()
+    assert delayed.result(60) == 1
+
+
+def test_a_chart_says_that_it_lacks_series(cluster, page):
+    dashboard = Dashboard.start(cluster)
+    client = cluster.client()
+    for number in range(40):
+        client.queue(f"queue-{number}").put(1)
+    page.goto(f"{dashboard.url}#queues")
+    expect(page.get_by_role("status")).to_contain_text("no room for all series of isthmus_queue_messages")
+
+
 def test_updates_leave_the_keyboard_and_the_selection_alone(cluster, page):
     dashboard = Dashboard.start(cluster)
     cluster.worker()

@@ -70,7 +70,10 @@ public struct RemoteActor: Sendable {
             }
             var arguments = try encoder.finish(
                 keywords, for: kind, areLists: areLists, listSettings: listSettings)
-            if isOneInput { arguments.rows?.areLists = false }
+            if isOneInput, var rows = arguments.rows {
+                rows.areLists = false
+                arguments.rows = rows
+            }
             return try await pool.members.dispatcher.submit(kind, arguments)
         }
         let call = try encoder.finish(keywords: keywords)
