@@ -82,6 +82,9 @@ class Actor:
 
     If the actor's class defines `close`, `kill`, `method` or `options`, the handle calls the actor's method.
     To call the handle's own method in that case, write `Actor.close(handle)`.
+
+    If a client on the actor's machine makes short calls one at a time, they go directly to the actor's
+    process. Such calls appear in listings and metrics up to 25 ms late.
     """
 
     def __init__(self, target: Target) -> None:

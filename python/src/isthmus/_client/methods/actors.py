@@ -49,6 +49,16 @@ def actor(
     If the constructor has a parameter with the name of a setting below, pass that argument by position or
     with `functools.partial`. Otherwise, using the setting raises `TypeError`.
 
+    Changes to the actor's process persist between calls, including environment variables, the working
+    directory and background threads. With `async` methods, the constructor can start background tasks. If the
+    constructor raises at a restart, the scheduler logs that and tries again after a pause that grows to 10 s.
+    Each try uses one restart.
+
+    The scheduler keeps the last checkpoint until the actor ends. Without `concurrency` or `async` methods,
+    `__checkpoint__` runs between calls, possibly in another thread. If saving fails with `checkpoint_seconds
+    = 0`, the call raises the error. Otherwise the callers log a warning, and the error goes to the actor's
+    `stderr`.
+
     Args:
         cls: a class, a function that returns the object, or `swift(name)`.
         args: the arguments of the constructor, as for `submit`.

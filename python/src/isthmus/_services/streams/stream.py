@@ -47,6 +47,20 @@ class Stream(Generic[T_co]):
     """The items that a task yields, for `for` and `async for`; see `Client.stream`.
 
     Like a generator, it is read once, by one thread or coroutine at a time.
+
+    A timeout of `wait_for(anext(stream), 5)` leaves the stream running. A reference cycle can keep a dropped
+    stream alive, so the client calls `gc.collect()` now and then while a stream is not being read. A detached
+    client cannot create streams.
+
+    Each item is serialized when it is yielded, so the generator may reuse a buffer. Items that follow each
+    other quickly are buffered for a millisecond, or until a call of C code that holds the GIL returns.
+
+    An item above 1 MiB travels like a value from `put`, and the generator stays at most two such items ahead.
+    On one machine, the reader maps it from shared memory. Otherwise it passes through the scheduler, and with
+    `--state` it is also stored. `isthmus results` lists unread large items as a batch. If they are lost
+    together with their task, the stream fails with `ValueLost`.
+
+    The check of a resumed stream can warn without cause, because equal sets can have different checksums.
     """
 
     def __init__(self, view: AnyView, reader: Reader) -> None:
