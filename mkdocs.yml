@@ -105,20 +105,15 @@ nav:
   - Background work and messages:
       - Background work: guides/jobs.md
       - guides/queues.md
-      - Queues over gRPC and Redis: guides/grpc.md
-  - Ray, Dask and Celery:
+  - Engines and machine learning:
       - Using an engine: guides/engines.md
       - guides/dask.md
       - guides/ray.md
       - guides/celery.md
+      - guides/machine-learning.md
   - Data:
       - guides/large-values.md
-      - guides/cached-tasks.md
       - guides/cache.md
-  - Machine learning:
-      - guides/machine-learning.md
-      - guides/gangs.md
-      - guides/pipelines.md
   - Graphs and pictures:
       - graphs/loading.md
       - graphs/analytics.md
@@ -153,11 +148,9 @@ nav:
       - reference/swift-client.md
       - reference/values.md
       - reference/bindings.md
-      - reference/cache.md
       - reference/jobs.md
-      - reference/broker.md
-      - reference/backends.md
-      - Drivers and other engine rules: reference/engines.md
+      - reference/services.md
+      - reference/engines.md
       - reference/graph-files.md
       - reference/metrics.md
   - More:

@@ -1,4 +1,4 @@
-"""What queues and topics promise on each transport; docs/reference/broker.md has it as a table."""
+"""What queues and topics promise on each transport; docs/reference/services.md has it as a table."""
 
 from __future__ import annotations
 

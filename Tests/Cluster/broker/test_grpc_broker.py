@@ -315,7 +315,7 @@ def test_the_manual_lists_all_that_a_token_permits(broker, name):
 
 
 def test_the_example_of_the_guide(shared, tmp_path):
-    page = (ROOT / "docs/guides/grpc.md").read_text().split("\n## Redis")[0]
+    page = (ROOT / "docs/guides/queues.md").read_text().split("\n## gRPC")[1].split("\n## Redis")[0]
     example = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
     (tmp_path / "example.py").write_text("\n".join(example))
     shutil.copy(PROTOS / "isthmus/broker/v1/broker.proto", tmp_path / "isthmus_broker.proto")

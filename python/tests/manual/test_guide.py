@@ -31,6 +31,10 @@ PROGRAMS = {
         f"guide-{page}": blocks(ROOT / f"docs/guides/{page}.md", "python")[0]
         for page in ("graphs", "resources", "large-values")
     },
+    **{
+        name: blocks(ROOT / f"docs/guides/{name}.md", "python")[0]
+        for name in ("actors", "streams", "queues", "cache")
+    },
     **{f"quickstart-{n}": text for n, text in enumerate(blocks(ROOT / "docs/quickstart.md", "python"), 1)},
 }
 

@@ -327,6 +327,10 @@ class View(Calls):
         `client.options(cache="results/").clear_cached(fn)`. Without the option `cache`, here or on the
         function, it is the cache of the cluster. A directory is cleared by a task on each worker.
         A call that is running meanwhile returns its result, but does not store it.
+
+        The function is identified by its module and name. A warning names the workers that had no free slot
+        for that task within 10 s. At a URL, a result that is cleared during its upload can be read until the
+        worker has removed it again, right after the upload.
         """
         asked = self._task_options
         options = fn.merged_options(asked) if isinstance(fn, TaskFunction) else asked

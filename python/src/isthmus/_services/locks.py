@@ -41,7 +41,10 @@ class _Acquisition(Call[int]):
 
 
 class Held:
-    """An acquired lock or semaphore permit, held until `release` or until its client, task or actor ends."""
+    """An acquired lock or semaphore permit, held until `release` or until its client, task or actor ends.
+
+    Dropping this object does not release the lock.
+    """
 
     def __init__(
         self, client: Owner, calls: Calls, name: str, token: int, scope: Scope | None = None
@@ -93,6 +96,9 @@ class Lock(Handle):
 
     Holders take turns in the order of their arrival. It is not reentrant. It can be passed to a task, or
     captured by its function.
+
+    Leaving `with` does not wait for the release to be confirmed, so another client may briefly still find the
+    lock taken. If the session was lost during the block, leaving it raises the cause.
     """
 
     _service = _SERVICE

@@ -35,6 +35,13 @@ class Message(Generic[T]):
 
     Without either, it is delivered again when this object is garbage collected, or when its client, task
     or actor ends.
+
+    A message that cannot be decoded becomes a dead letter, whose value is its raw bytes.
+
+    An instance of a class from `__main__` is sent with its class. Another run of the script reads it as its
+    own class of that name if both have the same bases, fields and names in `__init__`, and an enum has all
+    the sender's members. Otherwise the instance keeps the sender's class and compares unequal to the reader's
+    instances, and the reader logs a warning. Cache entries work the same way.
     """
 
     __slots__ = ("_context", "deliveries", "id", "priority", "reason", "settler", "time", "value")

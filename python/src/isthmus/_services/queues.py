@@ -71,6 +71,20 @@ class Queue(Sender, Generic[T]):
     """A queue, from `Client.queue`. Each message is delivered at least once, in order within its priority.
 
     It can be passed to a task, or captured by its function.
+
+    Requests are normally sent before their method returns. After 32 consecutive calls at more than 1,000 per
+    second, they are buffered for a few milliseconds, so a consumer that is killed may lose its last acks.
+    After Ctrl-C or a cancellation, a message is put once or not at all, and one that still arrives is given
+    back. When a timeout expires, the client asks the scheduler whether the call succeeded after all, which
+    takes at most 5 seconds, or half a second without a connection.
+
+    A client that ends normally waits for room for its puts, with a warning after 10 seconds. For acks, and
+    after an exception or `shutdown(wait=False)`, it waits until nothing has been confirmed for 10 seconds (5
+    on Redis), and after Ctrl-C for half a second. On Redis, it waits for room until Redis has been
+    unreachable for `reconnect_timeout`.
+
+    An unpickled queue uses the current client of its process. A forked child uses its own session, and the
+    parent keeps its messages and iterators.
     """
 
     _service = deliveries.SERVICE
@@ -138,6 +152,9 @@ class Queue(Sender, Generic[T]):
         """Like `put` for each value, but faster. The result of the future is the number of messages.
 
         The values are read and sent in chunks. If a value or a chunk fails, those before it are in the queue.
+
+        A chunk has up to 1,000 messages or 1 MiB, is stored atomically, and is sent only when it is full, so
+        use `put` for a slow generator. A string, bytes or a dict as `values` raises `TypeError`.
         """
         return self._send_many(self._head(delay, priority, when_full), values, in_turn=when_full == "fail")
 
@@ -181,6 +198,11 @@ class Queue(Sender, Generic[T]):
         """Iterate over the messages with `for` or `async for`. Call `ack` or `nack` on each message.
 
         When the iterator is closed or dropped, its prefetched messages return to the queue.
+
+        Returning them does not count as a delivery. By default, the iterator prefetches about 10 ms of work:
+        1 to 1,024 messages, up to about 32 MiB. On a slow link it prefetches for three round trips (ten on
+        Redis), at most 3 s. If the consumer slows down sharply, the messages go back within about a second,
+        unless `prefetch` is given.
 
         Args:
             prefetch: the maximum number of messages in transit or buffered. By default, this adapts to the

@@ -2,6 +2,11 @@
 
 Python reports what it writes. What compiled code and child processes write shows only in the times of files,
 so the folders that the call names or returns are searched, and the working folder for likely names.
+
+A name is likely if it starts with a mentioned string, or in the working folder ends with one, or if a child
+process wrote to a disk meanwhile. A search ends after 10,000 unchanged entries, and leaves out hidden files,
+Python source and files that are still open for writing. Beyond 64 MiB or about 1,000 files, size and time
+stand for the content. Of a file that was only appended to, the last 64 KiB are compared.
 """
 
 from __future__ import annotations

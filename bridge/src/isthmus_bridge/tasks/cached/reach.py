@@ -2,6 +2,21 @@
 
 Every statement of every module that the call imports counts, unless it provably only sets names that nothing
 which counts can read. Where code gets at names by other means, nothing is left out.
+
+Blocks under `if __name__ == "__main__":` and `if TYPE_CHECKING:` never count. Docstrings count only in
+statements with effects, in pydantic models, and where code reads `__doc__`. Dynamic lookups add:
+
+- for `globals()`, a computed string in `query`, `eval` or `sql`, numexpr, patsy or DuckDB: the whole module,
+  and the user's modules that it imports;
+- for a module that is used as a value: that whole module or package;
+- for `importlib`, `sys.modules`, `eval`, `__subclasses__()`, unpickling, or code without matching source: all
+  the user's modules that were loaded when the call ended;
+- for `import_module`, `__import__`, `find_spec` and `pkgutil`: also the list of neighbouring modules, so that
+  a new plug-in is a miss, and all modules on the import path if the call starts tasks or processes;
+- for shipped code: the data files of a package from `py_modules`, and those in `working_dir` that the code
+  names.
+
+A module of the user that a library imports, such as settings, counts for all calls in that executor.
 """
 
 from __future__ import annotations

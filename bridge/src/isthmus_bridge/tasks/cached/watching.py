@@ -2,6 +2,14 @@
 
 The names stand in for what compiled libraries and child processes read, of which Python tells nothing.
 The outputs of the call are stored and checked like its inputs.
+
+The search for names covers the first 10,000 values, including the arguments of nested tasks. A mentioned
+folder or pattern counts with up to 10,000 entries, unless the call modifies it or opens a file in it through
+Python. A path that was only looked for must still exist, or still be missing. The configuration files at the
+top of a `working_dir` count by name, because libraries look for them.
+
+The audit hook and the wrapper of `os.stat` stay installed after the call. The hook slows down code that calls
+`id()` very often, such as `copy.deepcopy`.
 """
 
 from __future__ import annotations

@@ -121,6 +121,31 @@ def cache(
 
     The first four settings apply to all users of the cache. None leaves a setting unchanged.
 
+    Values that you read are your own to modify. Arrays of 1 MiB or more are in shared memory, and repeated
+    reads of a small value are served from a copy in this process, as far as the consistency level allows: for
+    up to 0.25 s in a sequential or eventual cache. A program that is not on a worker's machine, or runs as
+    another user or as `nobody` in a user namespace, goes through the scheduler. That is slower, and keeps no
+    copies of a strong cache. Tasks on Ray, Dask and Celery workers cannot use a cache handle.
+
+    Each worker gets a share of `max_bytes`, and may use what others leave free. It learns of that up to a
+    second late, so a burst of writes can exceed `max_bytes` for that long. Eviction is by last use across all
+    workers, except that each worker of an eventual cache keeps to its share. A worker can exceed
+    `--cache-memory` by the shards that it is receiving and by evicted values that tasks still use. That
+    memory does not count towards `--object-memory`. The autoscaler starts a worker if a cache needs one, and
+    keeps the last worker until the entries have been unused for 10 minutes.
+
+    A time to live starts when a replica accepts the write. An expiry or eviction is ordered like a `delete`.
+    In a sequential cache, all handles of a process share one position in the order of writes, and a pickled
+    handle carries it, so a task sees all that its submitter had seen. An eventual cache answers while one
+    replica of the key is reachable. A program leaves an unresponsive worker after 1 s if its machine has
+    another, and after 8 s otherwise.
+
+    `compare_and_set` uses `==`, so it never matches NaN or an object without `__eq__`. It raises
+    `CacheUnavailable`, as `increment` does, if all replicas of the key die meanwhile. `get_or_compute` does
+    not store its value if the key's primary replica dies. It raises `ServiceError` for the key that it is
+    computing, and computations that wait for each other's keys deadlock. `put_many` may have written some
+    entries when it finds that one is too large. `destroy` waits at most 2 s for a silent worker.
+
     Args:
         consistency: how fresh a read must be: "strong" (the default), "sequential", "weak" or "eventual". It
             cannot be changed once the cache exists.
