@@ -5,11 +5,11 @@ instead, of which a forge hides the comments:
 
     <!-- tabs: begin -->
 
-    In Python:
+    In Swift:
 
     ...
 
-    In Swift:
+    In Python:
 
     ...
 
@@ -23,7 +23,7 @@ import textwrap
 
 GROUP = re.compile(r"^<!-- tabs: begin -->\n(.*?)^<!-- tabs: end -->$", re.MULTILINE | re.DOTALL)
 LABEL = re.compile(r"^In (Python|Swift):$", re.MULTILINE)
-FORM = 'Between <!-- tabs: begin --> and <!-- tabs: end -->, write "In Python:" and then "In Swift:".'
+FORM = 'Between <!-- tabs: begin --> and <!-- tabs: end -->, write "In Swift:" and "In Python:" once each.'
 
 
 def on_page_markdown(markdown: str, **_: object) -> str:
@@ -37,7 +37,7 @@ def on_page_markdown(markdown: str, **_: object) -> str:
 def _tabs(group: re.Match[str]) -> str:
     before, *rest = LABEL.split(group[1])
     labels, texts = rest[::2], rest[1::2]
-    if before.strip() or labels != ["Python", "Swift"]:
+    if before.strip() or sorted(labels) != ["Python", "Swift"]:
         raise ValueError(FORM)
     tabs = zip(labels, texts, strict=True)
     return "".join(f'=== "{label}"{textwrap.indent(text, "    ")}' for label, text in tabs)

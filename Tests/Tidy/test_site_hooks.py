@@ -16,9 +16,14 @@ def test_each_language_becomes_a_tab() -> None:
     assert site_tabs.on_page_markdown(TABS) == '=== "Python"\n\n    one\n\n=== "Swift"\n\n    two\n\n\n'
 
 
+def test_swift_may_come_first() -> None:
+    swapped = "<!-- tabs: begin -->\n\nIn Swift:\n\none\n\nIn Python:\n\ntwo\n\n<!-- tabs: end -->\n"
+    assert site_tabs.on_page_markdown(swapped).startswith('=== "Swift"\n\n    one')
+
+
 @pytest.mark.parametrize("lost", ["<!-- tabs: begin -->", "In Python:", "In Swift:", "<!-- tabs: end -->"])
 def test_incomplete_tabs_are_refused(lost: str) -> None:
-    with pytest.raises(ValueError, match='write "In Python:" and then "In Swift:"'):
+    with pytest.raises(ValueError, match='write "In Swift:" and "In Python:" once each'):
         site_tabs.on_page_markdown(TABS.replace(lost, "") + TABS)
 
 
