@@ -1,7 +1,7 @@
 """`python -m benchmarks.ml_gangs`: how long a gang of two takes to train again after a rank is killed.
 
 Beside it stands the time in which two bare processes only import the same modules, which every restart needs.
-The ranks of XGBoost listen on all addresses; docs/guides/gangs.md shows how to keep them on loopback.
+The ranks of XGBoost listen on all addresses; docs/guides/machine-learning.md shows how to confine them.
 """
 
 from __future__ import annotations

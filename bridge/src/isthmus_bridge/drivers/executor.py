@@ -1,6 +1,15 @@
 """The executor of a driver worker. It runs one task, command or actor, and is then replaced.
 
 Ray and Dask tie what a program has made to its connection, and so the end of the process releases it.
+
+Special cases:
+
+- A signal kills the program of a command: this counts as a crash of the executor, even with `check=False`:
+  the driver starts again, up to twice, and then fails with `ExecutorCrashed`. SIGINT is an ordinary failure.
+  So is the status by which a shell reports a killed child, so start the script with `exec`.
+- The `env` of a single command: it applies to the driver and to its tasks on Ray and Dask, but not to
+  Celery's workers.
+- `python` in a command: it is the backend's Python, or the environment of `packages`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,14 @@
 """A process that keeps a driver worker running, and cleans up on the engine after drivers that were stopped.
 
 It has a session of its own, and ends after its standard input. So it also cleans up after a killed cluster.
+
+Special cases:
+
+- The backend gets SIGTERM, or is drained: it keeps its engine until the running drivers have finished, for at
+  most its `--drain-timeout`. The others then count as lost with their worker.
+- The driver worker does not join within 90 s: the driver is refused, with the cause that the backend
+  reported. An engine that answers needs no workers: after 10 s without any, the backend starts the driver
+  worker even if no driver waits.
 """
 
 from __future__ import annotations

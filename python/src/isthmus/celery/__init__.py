@@ -31,6 +31,10 @@ def install(
 
     This neither connects nor reads the app's settings. The first task that is sent does both.
 
+    A task's `priority` is at most 255, and a task does not overtake prefetched messages. The name of a queue
+    must not end with `.dead`. Tasks of another app fail with `NotRegistered`: send them through a second
+    `Celery()` with that app's `import_name`.
+
     Args:
         keys: for TCP, the file `client.key`. Default: the variable `ISTHMUS_CLIENT_KEY`.
         import_name: how workers import the app, as "module:variable". Default: the module that created it.

@@ -1,4 +1,8 @@
-"""The beat schedule as schedules of the cluster."""
+"""The beat schedule as schedules of the cluster.
+
+An entry's `expires` counts from the moment at which its tick sends the task, and an entry with `expires`
+skips ticks while an earlier tick waits for a slot.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,20 @@
-"""`app.control`: inspection, revocations, limits, events and queues. Each machine replies as a node."""
+"""`app.control`: inspection, revocations, limits, events and queues. Each machine replies as a node.
+
+The effects of commands:
+
+- `revoke`, `terminate`, `revoke_by_stamped_headers`: it applies to the whole cluster. A destination that
+  leaves a machine out raises `NotSupported`.
+- `rate_limit`, `time_limit`: the machine uses the new limit for tasks that start afterwards. As in Celery, a
+  time limit in the message takes precedence.
+- `cancel_consumer`, `add_consumer`: the machine stops or resumes taking the queue's messages. Prefetched ones
+  still run. Bindings come only from `task_queues`.
+- `enable_events`, `disable_events`: it overrides `worker_send_task_events`. Without a destination, as Flower
+  sends it, `enable_events` also applies to later workers.
+- `pool_restart`: with `worker_pool_restarts`, it replaces all executors of the cluster, like `isthmus
+  restart-executors`.
+- `revoke` immediately stores `REVOKED` for a task in the state `PENDING` or `RETRY`. Without
+  `task_track_started`, that includes a running task, whose result later overwrites the state.
+"""
 
 from __future__ import annotations
 

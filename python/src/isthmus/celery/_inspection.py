@@ -2,6 +2,18 @@
 
 The scheduler says which machines are alive, and the guards say what their executors do. Neither needs a
 slot, so a busy worker passes its health check. Only what no guard knows is asked with a task.
+
+The answers that differ from those of Celery:
+
+- `active`: as in Celery. Arguments are shown as text if the message exceeds 16 KiB or they are not JSON
+  values.
+- `stats`: `pid`, `pool`, `broker`, `total` and `uptime`. The last two cover only current executors, so they
+  drop when an executor is replaced.
+- `active_queues`: the queues that fit the machine: those in use, and those of the caller's `task_queues`,
+  `queues=` and a dict in `task_routes`.
+- `scheduled`: each task with a countdown, at the first machine that could run it. It looks at the next 1,000
+  messages or 4 MiB of each queue, and logs a warning if it has missed some.
+- `revoked`: the revoked ids of the whole cluster, up to 10,000, with a warning if there are more.
 """
 
 from __future__ import annotations

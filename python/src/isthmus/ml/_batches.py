@@ -62,6 +62,10 @@ def map_batches(
     Each actor builds `model(*args, **kwargs)` once. The actors start when the first result is requested, and
     end with the iterator.
 
+    If the model or the input raises an exception, the iterator yields the earlier results and then raises it.
+    If an actor is lost, its items are processed again, up to three times. The input is read in the thread
+    that requests results, so a blocking input also delays finished results.
+
     Args:
         model: a class, or a function that returns the model.
         items: the input, which may be endless. It is read a limited way ahead of the results.

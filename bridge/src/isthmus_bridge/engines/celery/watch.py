@@ -3,6 +3,10 @@
 Celery delivers the message of a killed worker again only after the visibility timeout, an hour by default, or
 never if the message was acknowledged. This module therefore asks the workers every `LOOK_SECONDS` which tasks
 they have. A worker that is shutting down does not answer, but `task` tells Redis what it still runs.
+
+A `solo` worker does not answer while it runs a call, so it gets no other calls during a long one. A CPU-bound
+call blocks a whole `gevent` worker, which then counts as lost. Workers with the same name count as one, and
+their alternating answers look like restarts.
 """
 
 from __future__ import annotations

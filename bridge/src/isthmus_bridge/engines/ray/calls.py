@@ -1,4 +1,12 @@
-"""Remote functions, classes and methods of Ray as functions."""
+"""Remote functions, classes and methods of Ray as functions.
+
+- A remote function or class that runs outside Ray must call `ray.init` before it uses Ray.
+- For a remote function `f`, submitting `f.bind()` or `bag.map(f)` raises `TypeError`. So does passing a
+  remote function or class to `map_batches` or joblib. A gang and a pipeline step accept a remote function.
+- After `ray.init("ray://...")`, the first use of each reference or actor waits for one small Ray task. An
+  actor method then cannot have `.options(...)`, and an actor handle is refused in calls that run outside Ray
+  or outlive your program.
+"""
 
 from __future__ import annotations
 

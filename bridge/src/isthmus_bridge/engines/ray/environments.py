@@ -1,4 +1,12 @@
-"""Reads and checks a `runtime_env` of Ray, and uploads the local files that it names."""
+"""Reads and checks a `runtime_env` of Ray, and uploads the local files that it names.
+
+- A local `working_dir` and local `py_modules` in the address's `runtime_env` file are uploaded when the
+  backend connects. Relative paths start at the backend's current directory. If the file is invalid or a path
+  is missing, the backend does not start.
+- A task with a local path in its own `runtime_env` is refused, because its client may be on another machine.
+- Under `uv run`, Ray does not upload and install the project unless you set
+  `RAY_ENABLE_UV_RUN_RUNTIME_ENV=1`.
+"""
 
 from __future__ import annotations
 

@@ -32,6 +32,11 @@ def gang(
     is lost, all are stopped; if no restart is left, its error is raised. The options of a view, such as
     `resources`, apply to each rank. Raises `TaskRefused` if the cluster is known to be too small.
 
+    The function does not run in the main thread, so it cannot set signal handlers. A rank that requests a GPU
+    sees only its own, so its `LOCAL_RANK` is 0. If a rank returns before it calls PyTorch's
+    `init_process_group`, the other ranks wait in that call until its `timeout` expires. A gang has at most
+    1,024 ranks.
+
     Args:
         fn: a Python function.
         args: the arguments after `rank`, as for `submit`. They are sent once.

@@ -1,4 +1,8 @@
-"""The annotations of Dask (`dask.annotate`) as the options of tasks."""
+"""The annotations of Dask (`dask.annotate`) as the options of tasks.
+
+Priorities beyond 10 or -10 are ranked into ten levels for each sign. Options of a view take precedence. A
+graph with annotated layers is not optimized, because fusing would lose the annotations.
+"""
 
 from __future__ import annotations
 

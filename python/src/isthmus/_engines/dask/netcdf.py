@@ -3,6 +3,9 @@
 xarray takes any scheduler that it does not know for one with threads. So it keeps the file open, and guards
 it with a lock that cannot be pickled. Here the sender closes the file, and each task opens and closes it
 while it holds a lock of the cluster. xarray opens a closed file again whenever it needs it.
+
+On an engine, `to_netcdf` fails unless the graph goes to Dask as a whole, and Dask's scheduler and workers can
+import `isthmus`.
 """
 
 from __future__ import annotations

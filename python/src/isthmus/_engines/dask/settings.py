@@ -2,6 +2,14 @@
 
 Settings from files and variables are left out. They may have secrets and paths of this machine, and a worker
 reads its own.
+
+`scheduler`, `scheduler-address`, `pool`, `cache` and the section `distributed` are never sent. Neither are
+settings from Dask's configuration files and environment variables; each worker reads its own. A graph node
+does not get its graph's settings if its function has `@isthmus.task`, is an engine object, or is a coroutine
+in a graph that goes to Dask as a whole. The client logs a warning in these cases.
+
+Dask's configuration is process-wide. Concurrent tasks in one process, as in a multi-threaded Dask worker,
+therefore see each other's settings. That process logs a warning if two tasks set different values.
 """
 
 from __future__ import annotations

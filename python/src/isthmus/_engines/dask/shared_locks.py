@@ -1,6 +1,11 @@
 """Warns if graphs that run at the same time have one write lock, which does not hold between them.
 
 `distributed` has one kind of lock. Here, the kind depends on where a graph runs; see `writes.Exclusion`.
+
+As on `distributed`, each call of `da.store` or `to_hdf` has its own default lock. Graphs share a lock if they
+compute parts of one such call, get the same `SerializableLock`, or write the same netCDF file. A shared lock
+holds only if the graphs all run on Isthmus workers, or all on Dask as a whole. Otherwise, a program gets a
+`RuntimeWarning` when it starts one of them while another is running.
 """
 
 from __future__ import annotations

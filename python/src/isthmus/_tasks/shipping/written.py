@@ -22,6 +22,9 @@ def fetch_files(view: AnyView, task: Future[Any] | str, folder: str | os.PathLik
     it stays, the driver's version gets the suffix `.isthmus-1`, and a warning says so. The same holds for a
     symbolic link that was not sent, which is never followed.
 
+    For an actor or interpreter, pass its `actor_id` as `task`. This function runs as a further driver, so
+    with several driver workers for one engine it may land on a machine that lacks the files.
+
     Args:
         view: has the option `drives` of that driver, as `client.options(drives="ray")`.
         task: the driver's future, which this waits for, or the id of its task.

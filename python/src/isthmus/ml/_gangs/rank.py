@@ -38,6 +38,9 @@ class Rank:
     """One process of a gang, from `Client.gang`.
 
     `barrier`, `exchange`, `save_own` and `xgboost` are collective: all ranks call them, in the same order.
+
+    All ranks must call `barrier`, `exchange`, `save_own` and `xgboost` in the same order. Otherwise, these
+    calls raise `RuntimeError`.
     """
 
     def __init__(

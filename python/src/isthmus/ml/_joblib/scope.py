@@ -18,6 +18,17 @@ def joblib(
 ) -> Generator[None]:
     """A context manager that runs this thread's `joblib.Parallel` calls, as in scikit-learn, on a cluster.
 
+    Code that requires shared memory, such as a random forest's prediction, still runs in threads of your
+    process. A nested `Parallel` uses threads, and deeper levels run sequentially. To distribute a nested
+    `Parallel`, wrap it in `with isthmus.ml.joblib():`.
+
+    The first exception is raised with its remote traceback, and cancels the other tasks of that `Parallel`.
+    Ctrl-C, a `timeout`, or dropping the generator from `return_as="generator"` also cancels them.
+
+    A large array arrives as a writable `np.ndarray`, whatever `max_nbytes`, `mmap_mode` and `temp_folder`
+    say. An `initializer` runs in each executor before the first calls, and the client's later tasks see its
+    effects. `inner_max_num_threads` needs `threadpoolctl` for libraries that are already loaded.
+
     Args:
         client: a client, or a view with options. Default: the current client.
         slots: the number that `n_jobs=-1` stands for. Default: the slots of the cluster. If they are not

@@ -38,6 +38,13 @@ def optimize(
     runs again with the same parameters. If its task is lost permanently, the trial fails and the study
     continues. No trial is left running when this function returns or raises.
 
+    With `n_jobs=1`, a seeded sampler produces the same trials as it does locally. With more, Optuna reseeds
+    it. `trial.study` offers the study's public methods, such as `stop`. You can pass a trial to a nested
+    task, a thread or a child process, for example in a callback of an estimator with `n_jobs=2`.
+
+    The arguments and return values of a trial's methods are copied, and limited to 8 MiB. `trial.storage` and
+    private attributes are unavailable.
+
     Args:
         n_jobs: how many trials run at once. -1 stands for the slots of the cluster. If they are not known,
             the estimate is the number of workers times the cores of this machine.

@@ -80,6 +80,10 @@ class Pipeline:
         Each parameter of the function gets the value of the step with that name, or else the parameter of the
         run. The function may also be `swift(name)` or `command(...)`.
 
+        A Swift step runs every time if its inputs contain paths. If a build has replaced the executable of a
+        worker that was not restarted, the step's value is not stored, and a warning names the machine. A step
+        on an engine is not cached if neither this machine nor the workers have its file.
+
         Args:
             name: the name of the step. Default: the name of the function.
             inputs: the names of the steps and parameters that the function takes by position. A dict gives
@@ -132,6 +136,9 @@ class Pipeline:
 
         If a step fails, no further one starts, and its exception is raised when those that had started have
         ended. Ctrl-C cancels them. Either way the run is recorded, and the next one goes on from there.
+
+        A run loads and hashes the value of every cached step, so it takes time in proportion to the data even
+        if nothing has changed. This program submits the steps, so no new step starts after it exits.
         """
         if not isinstance(parameters, (Mapping, type(None))):
             raise TypeError(

@@ -2,6 +2,25 @@
 
 It has the driver's modules, variables and working folder, so the worker itself never gets them. Without
 a mark, it runs the calls of a backend instead; see `engines.dask.own_process`.
+
+What a program sees:
+
+- Variables, `sys.path`, working directory, `dask.config.set`: tasks get them as they are at `Client()` or
+  `LocalCluster()`, except for the settings `distributed.*`. Without a client, or with `processes=False`,
+  variables and the directory follow later changes.
+- Files: a worker that can write to the driver's folder uses it in place. Any other gets a copy, of up to 256
+  MiB, as it is when the client connects. The driver is warned if a task writes to such a copy, also through
+  compiled code or a child process, or if the worker cannot watch for that.
+- Values: the worker stores them, so each result is copied once between the two processes, as is each input
+  that the driver's process does not have. That process keeps recent values in up to a tenth of the worker's
+  memory limit.
+- Instances of the program's own modules: they stay pickled on the worker. Any client that has the module can
+  gather them, but only the tasks of drivers can use them. `future.type` does not name their class.
+- A crash, or more memory than the worker's limit: only the driver's process ends. Its tasks are repeated on
+  the same worker, and then raise `KilledWorker`. Its actors are lost.
+- `run_on_scheduler`, scheduler and nanny plugins: they run in Dask's own processes. The program's modules are
+  pickled with them, and cannot be imported there.
+- `call_stack`, `profile`, the annotation `executor`: they do not apply to the driver's process.
 """
 
 from __future__ import annotations

@@ -3,6 +3,17 @@
 Its `working_dir` is an archive that no other job has, because Ray shares the copy of equal content among
 jobs. Workers that can reach the driver's own folder work there, as after a plain `ray.init()`; see
 `startup.sitecustomize`.
+
+What a program sees:
+
+- A worker on another machine: it works in Ray's copy of the folder as it was at `ray.init`, and the driver
+  warns of that. If the folder had more than 448 MiB, the copy has only the files that the client has sent.
+- The program's own `working_dir`: workers use Ray's copy of it. If it is a local folder or zip file, no other
+  job shares that copy.
+- `env_vars` of the program or a task: they take precedence, and Ray expands `${NAME}` in them. A `PYTHONPATH`
+  comes after the driver's folder.
+- A task that replaces both `working_dir` and `py_modules`: it gets neither the folder nor its modules, and a
+  removed variable has the value `ISTHMUS_UNSET`.
 """
 
 from __future__ import annotations
