@@ -90,19 +90,20 @@ struct MemoryBounds {
             if !shards.contains(shard) { shards.append(shard) }
         }
         (cache.heldBytes, cache.ownedBytes) = (held, bytes)
-        // Until the master knows, other nodes may borrow the same room.
+        // Until the master knows, other nodes may borrow the same room, or evict for entries that are gone.
         let change = bytes - cache.reportedBytes
-        if bytes > share, change > bytesMax / Limits.cacheShards { world.hasNews = true }
+        if abs(change) > bytesMax / Limits.cacheShards { world.hasNews = true }
         // Another node has to evict, or has to know that this one has.
         let isExceeded = bytesBefore - cache.roomLeft > bytesMax / Limits.cacheExcessParts
         if isExceeded, change != 0, cache.oldestUseElsewhere != nil { world.hasNews = true }
         return shards
     }
 
-    /// The size of a large entry that has just been written to the shard, or is its next to be evicted.
+    /// Room for two large entries like the one that has just been written to the shard, or is its next to be
+    /// evicted: the new one, and the one that it must not push out.
     private static func loan(_ cache: LocalCache, _ shard: Int) -> Int {
         guard cache.oldestUseElsewhere != nil, cache.replicas[shard].isOwned else { return 0 }
         let bytes = cache.replicas[shard].table.largerEndBytes
-        return bytes > cache.map.settings.bytesMax / Limits.cacheExcessParts ? bytes : 0
+        return bytes > cache.map.settings.bytesMax / Limits.cacheExcessParts ? 2 * bytes : 0
     }
 }
