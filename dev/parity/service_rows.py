@@ -109,6 +109,7 @@ SERVICE_ROWS: dict[str, list[Row]] = {
             "Cache.put*; Cache.delete*; Cache.clear*",
             "ClusterCache.put*; ClusterCache.delete; ClusterCache.clear",
         ),
+        Row("the time to live", "Cache.ttl*; Cache.touch*", "ClusterCache.ttl; ClusterCache.touch*"),
         Row(
             "changing in one step",
             "Cache.compare_and_set*; Cache.increment*; Cache.get_or_compute*",

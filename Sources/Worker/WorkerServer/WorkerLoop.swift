@@ -70,8 +70,6 @@ package final class WorkerLoop {
     let selfWatch: SelfWatch
     let parts: RunningParts
     let environments: SessionEnvironments
-    /// A task with a part of a GPU, in thousandths, from the message about it until its attempt arrives.
-    var nextDeviceShare: (id: TaskID, share: UInt16)?
     var now = MonotonicClock.now
 
     init(

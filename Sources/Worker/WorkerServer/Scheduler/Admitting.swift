@@ -46,7 +46,7 @@ extension WorkerLoop {
             // A process that has run tasks may have imported earlier code, or have cached other weights.
             assigned.order.owner = .task(actor.id)
         }
-        if let part = nextDeviceShare.take(), part.id == attempt.task {
+        if let part = link.nextDeviceShare.take(), part.id == attempt.task {
             assigned.order.deviceShare = part.share
         }
         try clear(assigned)

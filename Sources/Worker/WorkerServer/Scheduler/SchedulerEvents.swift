@@ -109,7 +109,7 @@ extension WorkerLoop {
         case Devices.service:
             let words = String(decoding: message.bytes, as: UTF8.self).split(separator: " ")
             guard words.count == 2, let task = TaskID(String(words[0])) else { return }
-            nextDeviceShare = UInt16(words[1]).map { (task, $0) }
+            link.nextDeviceShare = UInt16(words[1]).map { (task, $0) }
         default: parts.take(message)
         }
     }

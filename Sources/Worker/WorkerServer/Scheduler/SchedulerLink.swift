@@ -22,6 +22,8 @@ package final class SchedulerLink {
     package private(set) var session = SessionID(0)
     /// Whether the scheduler has said that it sends no more attempts in this session.
     package private(set) var isDrainConfirmed = false
+    /// A task with a part of a GPU, in thousandths, from the message about it until its attempt arrives.
+    var nextDeviceShare: (id: TaskID, share: UInt16)?
     /// Whether the scheduler takes references to objects.
     private(set) var takesObjects = false
     /// It stays true while the connection is interrupted, because the session then loses nothing.
