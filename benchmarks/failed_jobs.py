@@ -68,12 +68,21 @@ def measure(address: str, count: int, database: Path) -> None:
             if sum(1 for _ in failed) != count:
                 raise SystemExit("the listing is not whole")
 
+        def search_all() -> None:
+            if operator.find_jobs(error="No such file or directory, nor folder").list():
+                raise SystemExit("the search has found a job")
+
         def retry_all() -> None:
             if failed.retry().changed != count:
                 raise SystemExit("not all jobs were retried")
 
         _, idle = beside(other, lambda: time.sleep(IDLE_SECONDS))
-        steps = {"listing": list_all, "retrying": retry_all, "running": lambda: await_ends(operator)}
+        steps = {
+            "listing": list_all,
+            "searching": search_all,
+            "retrying": retry_all,
+            "running": lambda: await_ends(operator),
+        }
         for what, work in steps.items():
             seconds, longest = beside(other, work)
             Row(f"{what} {count:,} jobs", seconds, "s").report()

@@ -127,7 +127,7 @@ extension PoolMembership {
 
     private func lose(_ replica: Replica?, _ error: IsthmusError) {
         dispatcher.update { state, effects, _ in
-            if replica?.end == nil { replica?.health = .ended(error) }
+            if let replica, replica.end == nil { replica.health = .ended(error) }
             effects.change = state.change.take()
         }
     }
@@ -224,8 +224,10 @@ extension PoolDispatcher {
             {
                 replica.health = .ended(.refused(failure))
             }
-            if let missing = answer?["missing"]?.string {
-                let error = IsthmusError.invalidOptions("`batching` names an unknown method: \(missing)")
+            let missing = answer?["missing"]?.string.map { "`batching` names an unknown method: \($0)" }
+            let settings = serving?.passesSettings == true ? nil : answer?["settings"]?.string
+            if let problem = missing ?? settings ?? answer?["unbatched"]?.string {
+                let error = IsthmusError.invalidOptions(problem)
                 replica.refusal = error
                 replica.health = .ended(error)
             }

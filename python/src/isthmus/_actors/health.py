@@ -196,6 +196,10 @@ def take_answer(member: Replica, answer: object, engine: Engine) -> bool:
     if "missing" in answer:
         member.refusal = AttributeError(f"batching names an unknown method: {answer['missing']}")
         return False
+    settings = None if member.passes_settings else answer.get("settings")
+    if problem := settings or answer.get("unbatched"):
+        member.refusal = TypeError(problem)
+        return False
     modules = answer.get("modules", {})
     edited = [name for name, value in modules.items() if member.modules.setdefault(name, value) != value]
     # A process gives the same answer to each probe.

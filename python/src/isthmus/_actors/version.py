@@ -108,7 +108,8 @@ class Version:
         """It is the same in all processes of one program, up to the slash that private attributes follow."""
         constructor, source = self.recipe.constructor, ""
         with contextlib.suppress(OSError, TypeError):
-            source = inspect.getsource(inspect.getmodule(actors.class_of(constructor) or constructor))  # type: ignore[arg-type]
+            module: Any = inspect.getmodule(actors.class_of(constructor) or constructor)
+            source = inspect.getsource(module)
         bound = [getattr(constructor, name, None) for name in ("args", "keywords")]
         given = [self.args, self.kwargs, bound]
         arguments = _Digests(with_private=False).of(given)
