@@ -226,3 +226,12 @@ final class EnqueuedJob: Waiting {
 extension [EncodedValue] {
     var byteCount: Int { reduce(0) { $0 + $1.bytes.count } }
 }
+
+extension EnqueuedJob {
+    /// Does nothing if the job has no run.
+    func changeRun(_ change: (inout Run) -> Void) {
+        guard var changed = run else { return }
+        change(&changed)
+        run = changed
+    }
+}

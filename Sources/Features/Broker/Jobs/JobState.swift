@@ -187,10 +187,7 @@ final class JobState {
         case .start(let attempt, let time):
             job.past.attempt = attempt
             job.progress = EnqueuedJob.Progress()
-            if var run = job.run {
-                run.hasStarted = attempt > 0
-                job.run = run
-            }
+            job.changeRun { $0.hasStarted = attempt > 0 }
             job.wait = .notAtAll
             job.error = ""
             begin(job, at: time)
@@ -212,9 +209,11 @@ final class JobState {
             job.rank = job.rank ?? 0
             review(job)
         case .recall(let isOutdated, let nextDue):
-            job.run?.isRecalled = true
-            job.run?.isOutdated = isOutdated
-            job.run?.nextDue = nextDue
+            job.changeRun { run in
+                run.isRecalled = true
+                run.isOutdated = isOutdated
+                run.nextDue = nextDue
+            }
         case .cancel: job.isCancelled = true
         case .update(let name):
             guard let definition = definitions[name] else { return false }
@@ -276,8 +275,10 @@ final class JobState {
         if job.definition !== definition { move(job, to: definition) }
         job.arguments = arguments
         job.past = job.past.forgiven
-        job.run?.isRecalled = true
-        job.run?.nextDue = due
+        job.changeRun { run in
+            run.isRecalled = true
+            run.nextDue = due
+        }
         // A cancellation before this was meant for the old arguments.
         job.isCancelled = false
         job.isUnwanted = false
@@ -327,8 +328,10 @@ final class JobState {
         job.function = new.template.function
         job.path = new.path
         job.rank = nil
-        job.run?.isRecalled = true
-        job.run?.isOutdated = true
+        job.changeRun { run in
+            run.isRecalled = true
+            run.isOutdated = true
+        }
         guard job.end == nil, job.run == nil else { return }
         standAside(job)
         agenda.put(job, at: job.notBefore)

@@ -107,7 +107,7 @@ extension Isthmus_Broker_V1_Broker {
     /// > Source IDL Documentation:
     /// >
     /// > The queues and topics of a cluster, for programs in any language. They are the same ones that the Python
-    /// > and Swift clients use. docs/guides/grpc.md has an example.
+    /// > and Swift clients use. docs/guides/queues.md has an example.
     /// > 
     /// > Address and token are those of the control API (control.proto).
     /// > 
@@ -207,7 +207,7 @@ extension Isthmus_Broker_V1_Broker {
     /// > Source IDL Documentation:
     /// >
     /// > The queues and topics of a cluster, for programs in any language. They are the same ones that the Python
-    /// > and Swift clients use. docs/guides/grpc.md has an example.
+    /// > and Swift clients use. docs/guides/queues.md has an example.
     /// > 
     /// > Address and token are those of the control API (control.proto).
     /// > 
@@ -305,7 +305,7 @@ extension Isthmus_Broker_V1_Broker {
     /// > Source IDL Documentation:
     /// >
     /// > The queues and topics of a cluster, for programs in any language. They are the same ones that the Python
-    /// > and Swift clients use. docs/guides/grpc.md has an example.
+    /// > and Swift clients use. docs/guides/queues.md has an example.
     /// > 
     /// > Address and token are those of the control API (control.proto).
     /// > 
@@ -561,7 +561,7 @@ extension Isthmus_Broker_V1_Broker {
     /// > Source IDL Documentation:
     /// >
     /// > The queues and topics of a cluster, for programs in any language. They are the same ones that the Python
-    /// > and Swift clients use. docs/guides/grpc.md has an example.
+    /// > and Swift clients use. docs/guides/queues.md has an example.
     /// > 
     /// > Address and token are those of the control API (control.proto).
     /// > 
@@ -679,7 +679,7 @@ extension Isthmus_Broker_V1_Broker {
     /// > Source IDL Documentation:
     /// >
     /// > The queues and topics of a cluster, for programs in any language. They are the same ones that the Python
-    /// > and Swift clients use. docs/guides/grpc.md has an example.
+    /// > and Swift clients use. docs/guides/queues.md has an example.
     /// > 
     /// > Address and token are those of the control API (control.proto).
     /// > 
