@@ -96,32 +96,28 @@ nav:
       - guides/bindings.md
   - Tasks:
       - guides/debugging.md
-      - guides/retries.md
       - guides/graphs.md
       - guides/resources.md
       - guides/actors.md
       - guides/serving.md
       - guides/streams.md
-      - guides/commands.md
       - guides/tracing.md
   - Background work and messages:
       - Background work: guides/jobs.md
       - guides/queues.md
-      - Queues over gRPC and Redis: guides/grpc.md
-  - Ray, Dask and Celery:
+  - Engines and machine learning:
       - Using an engine: guides/engines.md
       - guides/dask.md
       - guides/ray.md
       - guides/celery.md
+      - guides/machine-learning.md
   - Data:
       - guides/large-values.md
-      - guides/cached-tasks.md
       - guides/cache.md
-      - guides/files.md
-  - Machine learning:
-      - guides/machine-learning.md
-      - guides/gangs.md
-      - guides/pipelines.md
+  - Graphs and pictures:
+      - graphs/loading.md
+      - graphs/analytics.md
+      - graphs/pictures.md
   - Deployment:
       - deploy/cluster.md
       - deploy/security.md
@@ -132,7 +128,6 @@ nav:
   - Concepts:
       - concepts/overview.md
       - concepts/failures.md
-      - concepts/scheduling.md
   - API reference:
       - api/index.md
       - api/client.md
@@ -148,27 +143,20 @@ nav:
       - reference/commands.md
       - reference/limits.md
       - reference/glossary.md
-      - reference/python-client.md
-      - reference/task-rules.md
+      - reference/guarantees.md
       - reference/executors.md
-      - reference/packages.md
       - reference/swift-client.md
       - reference/values.md
       - reference/bindings.md
-      - reference/object-stores.md
-      - reference/cache.md
       - reference/jobs.md
-      - reference/broker.md
-      - reference/backends.md
-      - Drivers and other engine rules: reference/engines.md
-      - reference/durability.md
+      - reference/services.md
+      - reference/engines.md
+      - reference/graph-files.md
       - reference/metrics.md
   - More:
-      - graphs/index.md
       - performance.md
       - internals/index.md
 
-# The three pages under "More" list these, which Tests/Tidy/test_contents.py checks.
+# internals/index.md lists these, which Tests/Tidy/test_contents.py checks.
 not_in_nav: |
-  /graphs/
   /internals/

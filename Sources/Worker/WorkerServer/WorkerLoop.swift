@@ -88,6 +88,9 @@ package final class WorkerLoop {
         guard configuration.devices.count <= Limits.devicesPerWorkerMax else {
             throw WorkerError("A worker has at most \(Limits.devicesPerWorkerMax) gpus.")
         }
+        if let why = Devices.whyUnusable(together: configuration.devices) {
+            logger.warning("tasks that get gpus of both forms will fail: \(why)")
+        }
         executors = try ExecutorPool(configuration, logger: logger, simulation: simulation)
         self.simulation = simulation
         self.configuration = configuration

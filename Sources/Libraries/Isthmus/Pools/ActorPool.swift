@@ -81,8 +81,12 @@ public struct ActorPool: Sendable {
     /// What this client knows of the pool now.
     public var status: Status { dispatcher.state.withLock { $0.queue.status } }
 
-    /// Throws unless an actor is ready, with the reasons. It asks nobody, so it suits a health check.
+    /// Throws unless an actor is ready and the scheduler is reachable, with the reasons. It asks nobody, so
+    /// it suits a health check.
     public func checkHealth() throws {
+        if dispatcher.session.state.withLock({ $0.isInOutage }) {
+            throw members.refusal("The pool has no connection to the scheduler")
+        }
         let status = status
         guard status.ready == 0 else { return }
         throw members.refusal("No actor of the pool is ready: \(status.problems.joined(separator: "; "))")
@@ -136,7 +140,8 @@ public struct ActorPool: Sendable {
     /// Waits until the constructors of all actors have run, also those that are restarting.
     ///
     /// - Throws: the error of a constructor, also of one that keeps failing at restarts; why an actor has
-    ///   ended; `IsthmusError.invalidOptions` if `batching` names an unknown method; `CancellationError`.
+    ///   ended; `IsthmusError.invalidOptions` if `batching` names an unknown method, or lacks one that has
+    ///   `@isthmus.batched`; `CancellationError`.
     public func ready() async throws { try await members.ready() }
 
     /// Adds actors and waits until they are ready, or removes some as `replace` does. Actors that have ended
