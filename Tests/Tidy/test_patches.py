@@ -28,7 +28,7 @@ OTHER_TEXTS = {
     *("_bundle.pth", "_virtualenv.pth", "_virtualenv.py", "_default", "_is_integer"),
     # Our own names, which a module does not define in one of its classes.
     *("_built", "_make_by_metaclass", "_make_enum", "_outcome_code", "_slots", "_task_options"),
-    *("_lost", "_value"),
+    *("_lost", "_value", "_Method"),
 }
 
 # One runner scans the source for all these tests.
