@@ -131,10 +131,7 @@ nav:
   - API reference:
       - api/index.md
       - api/client.md
-      - api/tasks.md
       - api/options.md
-      - api/actors.md
-      - api/background.md
       - api/services.md
       - api/integrations.md
       - api/errors.md
@@ -148,7 +145,6 @@ nav:
       - reference/swift-client.md
       - reference/values.md
       - reference/bindings.md
-      - reference/jobs.md
       - reference/services.md
       - reference/engines.md
       - reference/graph-files.md

@@ -263,7 +263,7 @@ extension TaskOptions {
         /// Whether the task may run elsewhere if its `backend` is unavailable. If not, it ends as `refused`.
         public var fallback: Bool
         /// Options of the engine that `backend` names, as a JSON object: `{"queue": "slow"}` for Celery, or
-        /// `{"runtime_env": {…}}` for Ray. Such a task never runs elsewhere. See docs/reference/backends.md.
+        /// `{"runtime_env": {…}}` for Ray. Such a task never runs elsewhere. See docs/reference/engines.md.
         public var backendOptions: String?
         /// Makes the task, actor, interpreter or command a driver of "ray", "dask" or "celery": its own calls
         /// of that library reach the engine that the cluster knows. See docs/guides/engines.md.
