@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
-from dev import site_diagrams, site_tabs
+from dev import site_diagrams, site_swift, site_tabs
 
 PAGES = [page.read_text() for page in sorted((Path(__file__).resolve().parents[2] / "docs").rglob("*.md"))]
 TABS = "<!-- tabs: begin -->\n\nIn Python:\n\none\n\nIn Swift:\n\ntwo\n\n<!-- tabs: end -->\n"
@@ -40,3 +40,67 @@ def test_each_arrow_of_the_manual_is_drawn_and_keeps_its_label() -> None:
 def test_a_diagram_that_cannot_be_drawn_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="The site"):
         site_diagrams.on_page_markdown(f"```mermaid\n{text}```")
+
+
+SWIFT = """\
+/// A shop.
+///
+///     let shop = Shop<Int>()
+public struct Shop<Item>: Sendable {
+    /// Sells <some> of `[Item]`.
+    /// - Parameters:
+    ///   - done: is called
+    ///     afterwards.
+    @discardableResult
+    public func sell(
+        _ item: Item, done: () -> Void = {}
+    ) async throws -> Int { secret() }
+    /// Not for users.
+    func secret() -> Int { 1 }
+    public internal(set) var sold = 0
+    public var isOpen: Bool { sold > 0 }
+    public enum Size {
+        case small, large
+    }
+}
+extension Shop where Item == Int {
+    public static func + (left: Self, right: Self) -> Self { left }
+}
+struct Hidden {
+    public var description: String { "" }
+}
+public protocol Till {
+    /// The cash.
+    var cash: Int { get }
+}
+"""
+
+
+def test_the_swift_reference_has_public_signatures_and_their_comments() -> None:
+    page = site_swift.reference([SWIFT])
+    assert re.findall(r"(?m)^### (.*)", page) == ["`Shop`", "`Shop.Size`", "`Till`"]
+    assert re.findall(r"(?s)```swift\n(.*?)\n```", page) == [
+        "struct Shop<Item>: Sendable",
+        "let shop = Shop<Int>()",
+        "@discardableResult\nfunc sell(\n    _ item: Item, done: () -> Void = {}\n) async throws -> Int",
+        "internal(set) var sold = 0",
+        "var isOpen: Bool { get }",
+        "// extension Shop where Item == Int\nstatic func + (left: Self, right: Self) -> Self",
+        "enum Size",
+        "case small, large",
+        "protocol Till {\n    /// The cash.\n    var cash: Int { get }\n}",
+    ]
+    assert "Sells &lt;some> of `[Item]`.\n\n- Parameters:\n    - done: is called\n" in page
+
+
+def test_the_manual_lists_the_swift_api_of_each_library() -> None:
+    (page,) = [page for page in PAGES if page.startswith("# Swift API\n")]
+    filled = site_swift.on_page_markdown(page)
+    for name in ("Client.submit", "IsthmusService.started", "IsthmusError.timedOut", "TaskOptions.init"):
+        assert f"#### `{name}`" in filled
+    assert "<!-- Swift module" not in filled
+
+
+def test_an_unknown_swift_module_is_refused() -> None:
+    with pytest.raises(ValueError, match="no Swift files"):
+        site_swift.on_page_markdown("<!-- Swift module: Missing -->")

@@ -141,11 +141,24 @@ def swift_declarations(folder: Path) -> set[str]:
 
 
 def _declared(text: str) -> set[str]:
-    """Find declarations by their indentation, which the formatter keeps consistent."""
+    lines = text.splitlines()
     names: set[str] = set()
+    for number, outer, name in declaring_lines(lines):
+        if name:
+            names.add(outer + name)
+        if not name or "func " in lines[number]:
+            names |= {f"{(outer + name).rstrip('.')}({label})" for label in _labels(lines, number)}
+    return {name for name in names if "-" not in name}
+
+
+def declaring_lines(lines: list[str], members: re.Pattern[str] = _MEMBER) -> Iterator[tuple[int, str, str]]:
+    """The line number, enclosing types (as `Outer.Inner.`) and name of each public declaration.
+
+    A member's name is the first group of `members`, or empty. An enclosing type that is not public is `-`.
+    Declarations are found by their indentation, which the formatter keeps consistent.
+    """
     # The enclosing types of a line: indentation, name, and whether it is a public enum.
     around: list[tuple[int, str, bool]] = []
-    lines = text.splitlines()
     for number, line in enumerate(lines):
         code = line.strip()
         depth = len(line) - len(line.lstrip())
@@ -156,23 +169,19 @@ def _declared(text: str) -> set[str]:
         outer = f"{around[-1][1]}." if around else ""
         kind = _TYPE.search(code)
         extended = _EXTENSION.match(code)
-        member = _MEMBER.search(code)
+        member = members.search(code)
         if kind:
-            names.add(outer + kind[1])
+            yield number, outer, kind[1]
             around.append((depth, outer + kind[1], " enum " in f" {code}"))
         elif extended:
             around.append((depth, extended[1], False))
-        elif member and member[1]:
-            names.add(outer + member[1])
-            if "func " in code:
-                names |= {f"{outer}{member[1]}({label})" for label in _labels(lines, number)}
         elif member:
-            names |= {f"{outer[:-1]}({label})" for label in _labels(lines, number)}
+            yield number, outer, member[1] or ""
         elif around and around[-1][2] and depth == around[-1][0] + 4 and (case := _CASE.match(code)):
-            names |= {outer + name for name in re.findall(r"(\w+)(?:\([^)]*\))?", case[1].split("=")[0])}
+            for name in re.findall(r"(\w+)(?:\([^)]*\))?", case[1].split("=")[0]):
+                yield number, outer, name
         elif re.match(r"(private |fileprivate )?(final )?(struct|enum|class) ", code) and code.endswith("{"):
             around.append((depth, outer + "-", False))
-    return {name for name in names if "-" not in name}
 
 
 def _labels(lines: list[str], start: int) -> list[str]:
