@@ -138,7 +138,7 @@ def test_the_manual_names_the_functions_of_libc_that_it_replaces(program):
     symbols = subprocess.check_output(["nm", "--defined-only", program], text=True)
     libc = ctypes.CDLL("libc.so.6")
     replaced = {name for name in re.findall(r"(?m) [TWt] (\w+)$", symbols) if hasattr(libc, name)}
-    page = (ROOT / "docs/reference/swift-client.md").read_text()
+    page = (ROOT / "docs/internals/build.md").read_text()
     section = page.partition("### What IsthmusEmbedded replaces")[2].partition("\n#")[0]
     cells = re.findall(r"(?m)^\| (`[^|]+)\|", section)
     assert replaced == set(re.findall(r"\w+", " ".join(cells)))
