@@ -1,4 +1,10 @@
-"""Decides which results of calls are awaited, and warns of one that is dropped without having run."""
+"""Decides which results of calls are awaited, and warns of one that is dropped without having run.
+
+A coroutine, and the future of `asyncio.gather` or `shield`, is awaited. If it is also a context manager, as
+in aiohttp, it is entered, and Swift can continue with `with`. An asyncio task or future runs in the
+background until `awaited()` asks for its result. Nothing happens to any other awaitable until `awaited()` or
+`with`.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,11 @@
 
 A call runs the event loop until its coroutine has ended or another request waits. Then it is *suspended*:
 Swift keeps the loop running with `tidy`, which reports the end, and fetches the result with `resume`.
+
+While the loop has work, the client submits about three tasks a second to keep it going. The coroutines of one
+Swift task run in one asyncio task. A cancelled call waits up to 0.5 s to learn whether its coroutine had
+already finished, and if so returns the result. A closure that a coroutine calls blocks the loop, so the
+coroutines that the closure calls run in a second loop, and cannot use objects that are bound to the first.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""The statement `with`, whose body runs in Swift."""
+"""The statement `with`, whose body runs in Swift.
+
+If an object supports both `with` and `async with`, the asynchronous form is used. The entry, the body's calls
+and the exit then run in one asyncio task. Calls from Swift child tasks run concurrently with that task, and
+are cancelled with it. Cancellation is never suppressed.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,15 @@
 An executor can only speak to a client by ending a task. So a callback ends the running task with a question,
 and the calling thread then runs the interpreter's tasks until one brings the answer. The call goes on as that
 task. What the closure does with handles thus runs in the thread that has called it, as it would in Python.
+
+Any Python thread may call a closure, one thread at a time. The closure runs in the Swift task of whichever
+call is in progress. If there is none, it starts within about 0.3 s, the interval at which the client polls,
+and its error may come back as a `SwiftError`. SQLAlchemy's greenlets call closures one after another. If
+another library's greenlets leave their closures out of order, the process ends with an error.
+
+As a class attribute, a closure is bound like a function, also by `classmethod`, `property` and
+`partialmethod`; `staticmethod` keeps `self` from a variadic one. Once the interpreter has begun to end,
+calling a closure raises `RuntimeError`, even in a thread or an exit handler.
 """
 
 from __future__ import annotations

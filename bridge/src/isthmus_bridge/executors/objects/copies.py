@@ -1,6 +1,9 @@
 """Copies objects for `value()`.
 
 That asks for the copy, so it reads more than the result of a task does, which Swift may never look at.
+
+It also reads `sqlite3.Row` and any `Mapping`, `Sequence` or `Set`. A `range` becomes a list of at most 100
+million numbers.
 """
 
 from __future__ import annotations

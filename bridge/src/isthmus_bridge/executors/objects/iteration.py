@@ -1,4 +1,9 @@
-"""The statement `for`, whose body runs in Swift."""
+"""The statement `for`, whose body runs in Swift.
+
+The elements of a built-in collection or NumPy array are prefetched, until Swift makes another call that could
+change the collection. Generators, cursors and files are never prefetched. If an object supports both `for`
+and `async for`, the asynchronous form is used.
+"""
 
 from __future__ import annotations
 

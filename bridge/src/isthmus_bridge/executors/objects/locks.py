@@ -3,6 +3,16 @@
 All calls run in one thread. So an `RLock` would let each of them in, and a call that waits for a `Lock` would
 keep its holder from ever releasing it. Such a call raises an exception instead. Python has no hook for this,
 so the methods that take a lock get a guard, from the first `with` block, closure or `acquire()` of Swift on.
+
+A lock belongs to the block that has taken it, also through another context manager, or to the call that holds
+it while it waits for a closure. A lock or condition taken with `acquire()` on its handle belongs to that
+Swift task. The body of a block or closure, with the Swift tasks that inherit its task-local values, may take
+its `RLock` again. If Python has other threads, they get 2 s to release a `Lock` or `Semaphore` before the
+exception. With a timeout or without blocking, `acquire` returns False instead.
+
+`logging` and `functools.cached_property` enter their own locks in any Swift task, so concurrent tasks can log
+through a closure. The guards do not see the locks of other libraries, a semaphore taken with `acquire()`
+outside a block, or an `acquire` method that Python code has stored in a variable.
 """
 
 from __future__ import annotations

@@ -3,6 +3,11 @@
 All calls run in one thread, so a library that tells its callers apart by their thread takes all Swift tasks
 for one. The call then becomes a part of the other task's transaction. Waiting for the block would hang if its
 body waits for that call, and only the program knows which objects the two share.
+
+The body of a block and its child tasks count as one task, until a child opens a block of its own. Reading an
+attribute or a value, importing, and waiting for a lock do not count as calls. The blocks of asyncio, anyio,
+`decimal`, NumPy, `warnings`, and PyTorch's modes cause no warning. A warning goes to standard error, or with
+`forwardOutput: false` to the client's logger if it has one.
 """
 
 from __future__ import annotations

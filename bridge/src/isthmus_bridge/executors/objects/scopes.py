@@ -1,6 +1,11 @@
 """Shows each call the state of its `with` block, and of no other: context variables, and `settings`.
 
 A call that waits for a closure is like a block, whose body is the closure.
+
+The closure's calls see the waiting function's settings and share its locks; other calls do neither. There are
+two exceptions. Standard streams, `warnings` filters, the working directory and library options are hidden
+only if the call has a closure among its arguments. And while reading an attribute waits for a closure, only
+context variables are hidden.
 """
 
 from __future__ import annotations

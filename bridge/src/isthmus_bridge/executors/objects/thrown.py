@@ -1,4 +1,9 @@
-"""Makes an exception of what Swift has thrown in a closure or in the body of `with`."""
+"""Makes an exception of what Swift has thrown in a closure or in the body of `with`.
+
+The Python exception of the first failed call, or of one of the last 8, comes back as the original object.
+`CancellationError` in `with`, and any error in a closure whose call is cancelled, becomes `TaskCancelled`.
+Other errors become `SwiftError`, an `Exception` with the error's text and `swift_type`.
+"""
 
 from __future__ import annotations
 
