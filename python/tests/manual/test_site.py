@@ -52,7 +52,7 @@ def test_tabs_diagrams_and_search_work_with_the_sites_own_files(address):
         page.on("pageerror", lambda error: errors.append(error.stack))
         # The browser would index the whole manual for each page, which takes seconds.
         index = json.loads((SITE / "search/search_index.json").read_text())
-        index["docs"] = [entry for entry in index["docs"] if entry["location"].startswith("guides/re")]
+        index["docs"] = [entry for entry in index["docs"] if entry["location"].startswith("concepts/fail")]
         context.route(f"{address}search/search_index.json", lambda route: route.fulfill(json=index))
 
         page.goto(f"{address}quickstart.html")
@@ -63,6 +63,6 @@ def test_tabs_diagrams_and_search_work_with_the_sites_own_files(address):
         page.goto(f"{address}internals/task-lifecycle.html")
         expect(page.locator(".diagram text", has_text="settled")).to_be_visible()
         page.get_by_placeholder("Search").press_sequentially("retry_on")
-        page.wait_for_selector(".md-search-result__link[href*='guides/retries.html']")
+        page.wait_for_selector(".md-search-result__link[href*='concepts/failures.html']")
     assert not errors
     assert not [url for url in requests if not url.startswith(address)]
