@@ -13,7 +13,6 @@ import pytest
 from kit.cluster import DEADLINE_SECONDS
 
 from isthmus.celery import NotSupported, _marks
-from isthmus.celery._worker import Worker
 
 SUPPORT = Path(__file__).parents[1] / "support"
 
@@ -57,6 +56,9 @@ def test_a_signal_has_the_number_of_the_workers(monkeypatch):
 
 
 def test_a_missing_part_of_the_consumer_is_named():
+    # It loads the executor's stub, which only a test's teardown removes again.
+    from isthmus.celery._worker import Worker
+
     consumer = object.__new__(Worker).consumer
     assert not hasattr(consumer, "qos")
     with pytest.raises(NotSupported, match="only app and hostname on Isthmus, and no 'pool'"):
