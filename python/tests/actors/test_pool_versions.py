@@ -85,14 +85,14 @@ def test_actors_get_nothing_that_tasks_have_imported_or_cached(net, tmp_path, ca
         eventually(lambda: "has started with another net than" in caplog.text, "the pool warns")
 
 
-def test_the_pool_of_a_detached_client_warns_of_edited_files_without_a_probe(net, tmp_path, caplog):
+def test_the_pool_of_a_detached_client_warns_of_a_restart_without_a_probe(net, tmp_path, caplog):
     with isthmus.Client(slots=1) as own:
         with own.detached("edited") as detached:
             pool = detached.actor_pool(net.Net, str(tmp_path / "weights"), size=1, restarts=1)
             process = pool.submit("about").result(WAIT)[-1]
             (tmp_path / "net.py").write_text(NET.format(22))
             os.kill(process, signal.SIGKILL)
-            eventually(lambda: "may have started with another net than" in caplog.text, "the pool warns")
+            eventually(lambda: "does not ship as they are now" in caplog.text, "the pool warns")
         assert len(own.attach("edited")) == 2
         own.forget("edited")
 

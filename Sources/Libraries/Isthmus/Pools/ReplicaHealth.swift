@@ -116,12 +116,11 @@ extension PoolMembership {
         dispatcher.update { _, _, _ in replica.report.isBehindClient = isBehind && !schedulerIsOld }
         if isBehind, schedulerIsOld { dispatcher.warnOfEarlierRelease(replica) }
         // The probes of a detached client would be tasks of its batch, so it sends them only on request.
-        guard dispatcher.session.isDetached, !isFirst, own.files.isEmpty else { return }
-        if case .source = replica.version.constructor.form { return }
+        guard dispatcher.session.isDetached, !isFirst else { return }
         dispatcher.session.logger.warning(
             """
-            the \(replica.actor) has restarted, and has imported its modules as they are now. If you edit \
-            them while the pool runs, list them in pythonModules
+            the \(replica.actor) has restarted, and has imported the modules that the client does not ship \
+            as they are now. If you edit them while the pool runs, list them in pythonModules
             """)
     }
 

@@ -34,8 +34,12 @@ _OF_EARLIER_RELEASE: Final = (
     "actor with the files that the client has sent last: upgrade the cluster, or call replace"
 )
 _EDITED: Final = (
-    "the actor %s %s started with another %s than the earlier actors of its pool, because files were edited "
+    "the actor %s has started with another %s than the earlier actors of its pool, because files were edited "
     "that the client does not ship: list them in py_modules, or call replace"
+)
+_RESTARTED: Final = (
+    "the actor %s has restarted, and has imported the modules that the client does not ship as they are now: "
+    "if you edit them while the pool runs, list them in py_modules"
 )
 
 
@@ -123,9 +127,9 @@ class Watch:
         member.is_behind_client = is_behind and not self._must_poll
         if is_behind and self._must_poll:
             _log.warning(_OF_EARLIER_RELEASE, self._id)
-        # The probes of a detached client would be tasks of its batch, so it looks at its own files.
-        if has_restarted and front.ledger.detached and (edited := self._origin.edited_modules(shipment)):
-            _log.warning(_EDITED, self._id, "may have", ", ".join(edited))
+        # The probes of a detached client would be tasks of its batch, so it cannot ask for the modules.
+        if has_restarted and front.ledger.detached:
+            _log.warning(_RESTARTED, self._id)
 
 
 def _doubt(front: Front, member: Replica) -> None:
@@ -206,5 +210,5 @@ def take_answer(member: Replica, answer: object, engine: Engine) -> bool:
     is_news = modules != member.own_modules
     member.own_modules = modules
     if edited and is_news:
-        engine.later(partial(_log.warning, _EDITED, member.target.id, "has", ", ".join(edited)))
+        engine.later(partial(_log.warning, _EDITED, member.target.id, ", ".join(edited)))
     return True

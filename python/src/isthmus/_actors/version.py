@@ -9,8 +9,6 @@ import hashlib
 import inspect
 import os
 import pickle
-import sys
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -30,10 +28,9 @@ from .target import Target
 
 @dataclass(frozen=True)
 class Origin:
-    """The files of a version and when it was made. Unlike the version, it keeps no client alive."""
+    """The files of a version. Unlike the version, it keeps no client alive."""
 
     code: Code
-    made_at: float
 
     def is_behind(self, shipment: Shipment) -> bool:
         """Whether the client has sent files since these."""
@@ -41,18 +38,6 @@ class Origin:
         if present.session != self.code.session:
             return present.files != self.code.files
         return bool(self.code.files) and present.restart != self.code.restart
-
-    def edited_modules(self, shipment: Shipment) -> list[str]:
-        """The modules of this process that are neither shipped nor installed, and were edited since."""
-        edited = []
-        for name, module in sys.modules.copy().items():
-            # An attribute of a lazy module would import it.
-            with contextlib.suppress(AttributeError, KeyError, TypeError, OSError):
-                path = object.__getattribute__(module, "__dict__")["__file__"]
-                is_own = name != "__main__" and "-packages/" not in path and shipment.content_of(path) is None
-                if is_own and os.stat(path).st_mtime > self.made_at:
-                    edited.append(name)
-        return edited
 
 
 @dataclass
@@ -67,11 +52,10 @@ class Version:
     code: Code
     #: The checksums of the modules that its actors have imported from files outside of installed packages.
     modules: dict[str, int] = field(default_factory=dict)
-    made_at: float = field(default_factory=time.time)
 
     def origin(self) -> Origin | None:
         """None for Swift actors, whose code is in their executable."""
-        return None if self.recipe.about.is_swift else Origin(self.code, self.made_at)
+        return None if self.recipe.about.is_swift else Origin(self.code)
 
     def make(self) -> Target:
         """Start an actor."""
