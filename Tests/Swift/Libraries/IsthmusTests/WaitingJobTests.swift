@@ -1,9 +1,9 @@
 import Foundation
+import Isthmus
+import Logging
 import TestSupport
 import TestTraits
 import Testing
-
-@testable import Isthmus
 
 /// A job that waits holds no task, and keeps its time, its key and its place through restarts.
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct WaitingJobTests {
@@ -110,8 +110,14 @@ import Testing
         }
     }
 
-    @Test func `Errors to retry without a count give a warning`() {
-        #expect(TaskOptions.Retries(0, only: ["OSError"]).warning?.contains("retries.count is 0") == true)
-        #expect(TaskOptions.Retries(1, only: ["OSError"]).warning == nil)
+    @Test func `Errors to retry without a count give a warning`() async throws {
+        let log = LogRecorder(from: .warning)
+        let client = try await Client(connecting: SharedCluster.client.address, logger: log.logger)
+        for count in [1, 0] {
+            let options = TaskOptions(retries: .init(count, only: ["OSError"]))
+            _ = try await client.submit(.swift("answer"), as: Int.self, options: options).value
+            #expect(log.events.contains { "\($0.message)".contains("retries.count is 0") } == (count == 0))
+        }
+        await client.close()
     }
 }
