@@ -5,8 +5,9 @@ import Wire
 /// One task of a cached Swift function, in its executor. Only that knows which build runs, and has the values
 /// of the tasks among the arguments.
 final class CachedCall: Sendable {
-    /// Set while the function computes a result. It is told of reads that a hit could not check again.
-    @TaskLocal static var observeRead: (@Sendable (_ words: String) -> Void)?
+    /// Set while the function computes a result. With a closure as its value, the optimised code of Swift
+    /// 6.3.1 crashes in `withValue`.
+    @TaskLocal static var computing: CachedCall?
 
     private let function: TaskRegistry.Function
     private let caching: ResultCaching
@@ -68,9 +69,7 @@ final class CachedCall: Sendable {
         defer { lease?.release() }
         var watch = FileWatch()
         let shared = SharedOutputs()
-        // With a time to live, the user has accepted results that are out of date.
-        let observe: @Sendable (String) -> Void = { [self] in if caching.ttl == nil { warn(ofRead: $0) } }
-        let value = try await Self.$observeRead.withValue(observe) { try await function.body.call(arguments) }
+        let value = try await Self.$computing.withValue(self) { try await function.body.call(arguments) }
         // A function may answer a cancellation with a part of its result.
         try Task.checkCancellation()
         let named = try ExecutorContext.summary.get().files.map { NeutralValue.string($0) }
@@ -99,7 +98,10 @@ final class CachedCall: Sendable {
         return (value, false)
     }
 
-    private func warn(ofRead words: String) {
+    /// Call it for a read that a hit could not check again.
+    func warn(ofRead words: String) {
+        // With a time to live, the user has accepted results that are out of date.
+        guard caching.ttl == nil else { return }
         let warning =
             "warning: the cached function \(function.signature.name) \(words), but does not run again when "
             + "the answer changes. Pass the answer or its version as an argument, or set a ttl"

@@ -92,7 +92,7 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
 
     /// A cached function does not notice when an entry changes. `getOrCompute` only saves it work.
     private func reportRead() {
-        if !name.hasPrefix("isthmus.") { CachedCall.observeRead?("reads the cache \"\(name)\"") }
+        if !name.hasPrefix("isthmus.") { CachedCall.computing?.warn(ofRead: "reads the cache \"\(name)\"") }
     }
 
     private func lookUp(_ key: String) async throws -> Value? {
