@@ -58,6 +58,7 @@ class Feed:
         options: TaskOptions,
         buffersize: int | None,
         chunked: bool,
+        is_foreign: bool,
     ) -> None:
         self._engine = submitter.engine
         self.parent = current_attempt()
@@ -82,7 +83,7 @@ class Feed:
         self._source: Source | None = Source(
             iter(iterables[0]) if len(iterables) == 1 else iter(zip(*iterables, strict=False))
         )
-        self._sender = Sender(submitter, function, options, pace, chunked)
+        self._sender = Sender(submitter, function, options, pace, chunked, is_foreign)
         submitter.engine.feeds.add(self)
         try:
             self._fill()
@@ -397,7 +398,7 @@ def map_chunks(
     pace = Pace(1 if single else chunksize, known, slots, options.concurrency or 1)
     feed = Feed(
         submitter, function, iterables, deadline, pace, options, buffersize,
-        chunked=not single,
+        chunked=not single, is_foreign=is_foreign,
     )  # fmt: skip
     return _elements(_IteratorGuard(feed, view))
 

@@ -51,6 +51,7 @@ class Sender:
         options: TaskOptions,
         pace: Pace,
         chunked: bool,
+        is_foreign: bool,
     ) -> None:
         self._engine = submitter.engine
         self._submitter = submitter
@@ -73,7 +74,8 @@ class Sender:
         if not isinstance(function, SwiftFunction):
             self._options = with_name(self._options, f"map({name})" if chunked else name)
             self._called = function
-            if chunked or _may_have_state(function):
+            # An engine has to recognise its own object as the function of the task.
+            if chunked or (_may_have_state(function) and not is_foreign):
                 self._called = partial(run_chunk if chunked else run_element, function)
             try:
                 self._number = submitter.definitions.define_value(self._called)
