@@ -38,7 +38,7 @@ SIGNALS = """
     ArgumentsError BadLine BadValue CutInQuotes FileNotShared FunctionError LimitError Misfit NotKept
     NotSerializableError OutcomeError RestoreError StaleNumber TaskCancelled TooLargeError UnknownValueError
     Unwanted Unwatchable WireError Ambiguous TooMuch UnknownCode HostingError PackagesError VersionNeeded
-    Unanswered ChunkTooLarge EndedError SealedError ExitTimeout"""
+    Unanswered ChunkTooLarge EndedError SealedError ExitTimeout StartError"""
 DURATION = re.compile(
     r"(^|_)(timeout|deadline|grace|backoff|delay|lease|ttl|staleness|interval|every|keep)(_|$)|^per$"
 )

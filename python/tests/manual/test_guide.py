@@ -33,7 +33,7 @@ PROGRAMS = {
     },
     **{
         name: blocks(ROOT / f"docs/guides/{name}.md", "python")[0]
-        for name in ("actors", "streams", "queues", "cache")
+        for name in ("actors", "serving", "streams", "queues", "cache")
     },
     **{f"quickstart-{n}": text for n, text in enumerate(blocks(ROOT / "docs/quickstart.md", "python"), 1)},
 }
