@@ -90,10 +90,11 @@ def test_a_draining_node_is_called_back(scaled, cluster):
 
 
 def test_a_failing_provider_is_named_to_the_program_and_in_an_alert(scaled, cluster, caplog):
-    scaled.start(scaled.commands() | {"start": ["sh", "-c", "echo quota exceeded >&2; exit 3"]})
+    refusing = ["sh", "-c", "echo quota exceeded >&2; exit 3", "sh", "{arguments}"]
+    scaled.start(scaled.commands() | {"start": refusing})
     future = cluster.client().submit(pow, 2, 3)
     eventually(lambda: "quota exceeded" in caplog.text, "the program is told")
-    eventually(lambda: "scaling_fails" in cluster.verb("top").stdout, "the alert fires")
+    eventually(lambda: "quota exceeded pool=cpu" in cluster.verb("top").stdout, "the alert fires")
     assert "quota exceeded" in str(cluster.listing("alerts"))
     assert caplog.text.count("the pool cpu lacks workers") == 1
     assert future.cancel()
