@@ -9,13 +9,13 @@ import WorkerServer
 /// The gpus that a worker offers: their names, and what executors are told about them.
 @Suite(.exclusive, .needs(.python)) struct DeviceTests {
     @Test func theNamesOfDevicesAreSentBeforeTheirAttempt() async throws {
-        let harness = try Harness(slots: 1) { $0.devices = ["4", "GPU-a", "7"] }
+        let harness = try Harness(slots: 1) { $0.devices = ["GPU-c", "GPU-a", "GPU-b"] }
         try await harness.joined()
         #expect(harness.hello?.fields["resource.gpu"]?.unsigned == 3_000)
         harness.define(1)
         harness.setup(function: 1)
         harness.assign(1, Array("seen".utf8), devices: 0b110)
-        #expect(try await harness.outcome(of: 1).text == "devices GPU-a,7,function 1,setup")
+        #expect(try await harness.outcome(of: 1).text == "devices GPU-a,GPU-b,function 1,setup")
     }
 
     @Test func aProcessServesOnlyOneSetOfDevices() async throws {
