@@ -29,14 +29,17 @@ def make_error(kind: type[errors.IsthmusError]) -> errors.IsthmusError:
         return kind("what happened", "unreachable", "epoch", may_have_run=False)
     if issubclass(kind, errors.SessionRefused):
         return kind("what happened", "python", "version")
-    return kind("what happened")
+    return kind(1.5) if kind is errors.Snooze else kind("what happened")
 
 
 def attributes(error: BaseException) -> dict[str, Any]:
     return {name: value for name, value in vars(error).items() if not name.startswith("__")}
 
 
-@pytest.mark.parametrize("kind", CLASSES, ids=lambda kind: kind.__name__)
+# A snooze has a delay in place of a message.
+@pytest.mark.parametrize(
+    "kind", [kind for kind in CLASSES if kind is not errors.Snooze], ids=lambda kind: kind.__name__
+)
 def test_text_and_repr_of_errors(kind: type[errors.IsthmusError]) -> None:
     error = make_error(kind)
     assert str(error).endswith("what happened")
