@@ -295,7 +295,8 @@ def test_a_call_that_uses_the_cluster(client, logs, call):
     assert client.submit(lambda: direct(log.do, abs, -5).result()).result(WAIT) == 5
     size = log.do().result(WAIT)
     client.submit(lambda: direct(log.do, "add", 0) and None).result(WAIT)
-    assert log.do().result(WAIT) == size + 1
+    # The task's call is one of another client. If the actor is still busy, it arrives through the scheduler.
+    eventually(lambda: log.do().result(WAIT) == size + 1, "the call that nobody awaits has run")
 
 
 def test_a_wrong_key_is_turned_away(logs):
