@@ -167,6 +167,7 @@ struct DirectoryResults: ResultStore {
         let draft = try makeDraft()
         // This file names the latest refresh of the key. It stays, because an earlier call may end later.
         let latest = "\(path)/\(group).\(key).draft"
+        // It is missing until the first refresh. A read that fails later differs, so nothing is stored.
         let readLatest: @Sendable () -> Data? = { try? Data(contentsOf: URL(filePath: latest)) }
         if refreshes { _ = try completeDraft(try makeDraft(), with: Array(draft.utf8), as: latest) }
         let seen = refreshes ? Data(draft.utf8) : readLatest()

@@ -18,7 +18,8 @@ final class PoolVersion: Sendable {
         self.code = code
     }
 
-    /// In a form that is the same each time that they are encoded.
+    /// In a form that is the same each time that they are encoded. This client has encoded them, so they
+    /// decode unless they are so malformed that no executor can start an actor with them.
     fileprivate var arguments: NeutralValue? {
         NeutralBuffer.array(call.encoding.joined()).withBytes { try? NeutralValue(decoding: $0) }?
             .withSortedKeys
