@@ -122,7 +122,6 @@ nav:
       - deploy/cluster.md
       - deploy/security.md
       - deploy/durable-state.md
-      - deploy/files.md
       - deploy/monitoring.md
       - deploy/scaling.md
   - Concepts:

@@ -1,4 +1,4 @@
-# One scheduler with a journal. docs/deploy/files.md says how to make the secrets.
+# One scheduler with a journal. docs/deploy/cluster.md says how to make the secrets.
 apiVersion: v1
 kind: Service
 metadata:

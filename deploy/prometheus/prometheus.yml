@@ -1,4 +1,4 @@
-# For a Prometheus on the scheduler's machine; see docs/deploy/files.md. Paths are relative to this file.
+# For a Prometheus on the scheduler's machine; see docs/deploy/cluster.md. Paths are relative to this file.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -2,6 +2,9 @@
 
 It fails if a test passes only on Celery's worker, unless it is in `OF_CELERY`. The tests come from the sdist
 of the installed release. They expect servers at usual ports, so each run has a network of its own.
+
+The tests also expect the worker in their own process, so this folder passes on the executor's log and
+signals, and replaces two helpers that use remote control.
 """
 
 from __future__ import annotations

@@ -1,6 +1,11 @@
 """Runs Dask's own tests of arrays and data frames through `dask_get`, and those that fail on `distributed`.
 
-It fails if a test passes only on `distributed`. See docs/internals/testing.md.
+It fails if a test passes only on `distributed`.
+
+A whole run takes one to two hours. `--cases 1` runs one case of each test, a path chooses a file, and
+`--results DIR` keeps the outcomes and continues from them. Tests marked `slow`, `network` or `gpu` are left
+out, and some need `scipy` and `pytest-mock`. The tests of bags, `delayed` and diagnostics are in `make
+test-long`.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 It fails if a test passes only on loky, unless it is in `OF_LOKY`.
 scikit-learn skips the tests that fetch data.
+
+Isthmus is registered under the name of loky. The argument `joblib` runs joblib's `test_parallel.py`, and
+`sklearn` the tests of scikit-learn that name `n_jobs` or `Parallel`.
 """
 
 from __future__ import annotations

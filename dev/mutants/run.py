@@ -5,6 +5,9 @@ that are left share the time, until each has led to a broken guarantee, a trap o
 `search.py`. What the simulator does not find is left to the unit tests. A row for each mutant is written to
 Tests/Mutants/README.md. The program fails if a bug is not found at all, if the simulator finds too few of
 them, or if a patch does not fit the sources.
+
+Each mutant gets up to 10,000 seeds of the workloads that run its code, within 30 minutes for all
+(`--minutes`). The simulator has to find 85 % of them, and a seed must not also fail without its mutant.
 """
 
 from __future__ import annotations

@@ -1,3 +1,10 @@
+// Actors and pools run while executors crash, workers die or drain, and the scheduler is replaced. Every task
+// must end once, the calls of one caller start in order, and an actor never answers from an earlier attempt
+// than before. No guest is lost for what a neighbour has done. Some clients make direct calls, and stall or
+// die in the middle: a value that a client has got stands, and no actor moves during such a call. The values
+// of calls have sizes on both sides of the limits for a direct answer and for an object, because the size
+// selects the path of an outcome.
+
 import ObjectStore
 import SchedulerCore
 import SchedulerServer

@@ -1,6 +1,18 @@
 // Checks what docs/reference/guarantees.md promises. It knows what clients asked for, what workers ran, what
 // the store has, and what schedulers send. It does not know how they decide. `StorePromises.swift` has the
 // promises about what is stored.
+//
+// - Nothing is sent before the store has it, and a worker is told to forget an outcome only then. It never
+//   repeats one that was disowned, but tells the next leader that the attempt has run.
+// - No task is stored twice or has two outcomes. One with `idempotent=False` starts at most once.
+// - A task that is cancelled as not begun, by the scheduler or by a client that has suspended it, has never
+//   started under any leader.
+// - No leader has a turn after its successor got the lease, unless its clock is broken.
+// - An attempt that could go on is not disowned, and no gpu is given twice.
+// - A result of a batch is dropped only after it was fetched, or with its batch. Accepted tasks that a
+//   detached task has submitted end, also if the detached task loses its process.
+// - A snapshot means the same as the commits that it replaces. `StoredState.swift` computes that meaning
+//   without the scheduler's code, and `Replay.swift` lists where a standby may differ from the leader.
 
 import SchedulerCore
 import SchedulerServer

@@ -1,6 +1,15 @@
 // Checks the promises about large values. It knows what clients asked for, what workers did and which faults
 // happened. It does not know how the scheduler or the stores decide. `ObjectLosses.swift` has the promises
 // about losses and recomputations, and `ObjectFailovers.swift` those about new leaders.
+//
+// - Every attempt and client gets exactly the right bytes, and every failure has a cause.
+// - A drain loses nothing, unless it times out because no other store has room. A single failure loses
+//   nothing that was put, is not idempotent or has `replicas`. Damage to the disk of a store in the
+//   scheduler's process counts as more, because an object there has no second copy.
+// - A function runs again only if its attempt was lost, its result was too large for its store, or its value
+//   is missing and needed.
+// - Stores, disks and the lineage keep their bounds and their order of eviction, and are empty in the end.
+// - A worker does not fetch what it has, and a broadcast to 24 workers takes at most 5 rounds.
 
 import ObjectStore
 import SchedulerCore

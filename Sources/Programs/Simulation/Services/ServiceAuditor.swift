@@ -1,4 +1,17 @@
 // Checks what the host promises to all services, and tells the workloads which owners may have ended.
+//
+// Each service takes part with a `ServiceWorkload`, which makes calls and judges their replies:
+// - Queues: a confirmed message is never lost or doubled. It has one holder at a time, and ends once.
+// - Topics: messages are stored once, in each publisher's order. A subscriber gets each, or the exact number
+//   that it has missed.
+// - Locks: there are never more valid holders than the limit, tokens rise, and a holder loses nothing without
+//   a reason.
+// - Counters: each value contains all earlier confirmed adds, and none twice.
+// - Schedules: each tick is skipped or has one task. Runs overlap only if that is allowed.
+// - Jobs: a confirmed job ends once, as its task did. Keys are unique, and under one leader starts keep to
+//   their rate.
+// - The service runner: snapshots and standbys agree with the leader. In the end each call is answered, and
+//   the counted memory is 0.
 
 import SchedulerCore
 import SchedulerServer

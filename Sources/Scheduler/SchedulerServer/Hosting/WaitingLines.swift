@@ -7,6 +7,10 @@
 //
 // One of those at the gate may be the one that ends the wait. So a line that stands still admits further
 // tasks, with pauses that grow with the number of its processes.
+//
+// The pause before the n-th further task is n × 20 ms at an event, n² × 20 ms at a queue, and n³ × 20 ms at a
+// lock or semaphore. Every fourth is the newest of the line, because what ends a wait is mostly submitted
+// last.
 
 import SchedulerCore
 import TaskModel

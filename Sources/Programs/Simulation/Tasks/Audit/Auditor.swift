@@ -1,6 +1,31 @@
 // Checks the guarantees on which users rely, without knowing how they are implemented. The auditor observes
 // only what clients, workers, executors and the store observe. It is told when a message leaves the
 // scheduler, and when one arrives there.
+//
+// Among its checks:
+// - Outcomes: a task has exactly one, which follows from its attempts. It gets exactly the values of its
+//   dependencies.
+// - Attempts: none starts after the end, cancellation or deadline of its task, before its delay, or twice if
+//   it must not.
+// - Tasks that have not begun: one that ends as cancelled without `running` has never started. None fails
+//   because of its worker while another worker could run it.
+// - Durability: acceptances, dispatches and outcomes are sent only once recorded. A new standby gets the
+//   state that the store describes, which is checked up to 1 MiB.
+// - Resources: no slot, gpu, seat or other resource is used beyond what the worker offers.
+// - Executors: a task runs only where its function, labels and initializer are. A stopped one ends within its
+//   grace period.
+// - Values: a reference stands for the right value, and a worker is sent no more than it has room for.
+// - Blame: no task is blamed for the crash of another, and no worker is declared lost while it communicates.
+// - Engines: a task runs where it was requested, unless its engine has been away for long. Clients are told
+//   the true engine and reason.
+// - Refusals: a task that no worker can run is refused after the grace period, and not before.
+// - Workers, connections: every action has a reason, and delays double as specified.
+// - Progress: once the faults end, stops, acknowledgements and drains have time limits. Without faults, no
+//   task waits while an idle worker could run it.
+// - Tasks inside tasks: they run once per attempt, and a wait that could never end is refused.
+//
+// To cover a new task option, add a line to `TaskGenerator.swift`, one to the options in `TaskSpec.swift`,
+// and a check to `Promises.swift`.
 
 import TaskModel
 

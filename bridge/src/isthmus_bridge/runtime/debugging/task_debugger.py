@@ -1,4 +1,7 @@
-"""Keeps a debugger within its task: the same thread also runs the executor's loop, and other tasks."""
+"""Keeps a debugger within its task: the same thread also runs the executor's loop, and other tasks.
+
+It uses `sys.settrace`, because `sys.monitoring` has one debugger for the whole process.
+"""
 
 from __future__ import annotations
 
