@@ -1,4 +1,18 @@
-"""Each level of the cache keeps its promise under faults, in the simulator and on real processes."""
+"""Each level of the cache keeps its promise under faults, in the simulator and on real processes.
+
+`Tests/Support/VirtualCache` runs the real cores with six clients in virtual time, and prints their history.
+Messages are lost, repeated and delayed by up to 4 s; workers die, drain, join, pause and are cut off; the
+master fails over; and each clock has its own offset and rate. These tests judge these histories, and those of
+real processes under such faults, with a checker for each level (`Tests/kit/histories`).
+`ISTHMUS_CACHE_SEEDS=1000` runs more seeds.
+
+As controls, the histories of each weaker level must fail the check of `strong`. So must `strong` itself when
+the simulated network takes out the lease, the read lease or the epoch. Another checker finds computed values
+that undo a write, and must find one when the clients use no fill lease.
+
+The simulated world has no evictions, expiry, requests for many keys, or shards that need more than one step
+to copy. Tests with real processes cover those without faults. Its clients imitate the real ones.
+"""
 
 from __future__ import annotations
 

@@ -6,6 +6,11 @@ cancelled in its event loop instead, as asyncio expects.
 
 A task may run inside another one, which waits for it (`inside`). If an outer task is stopped, the exception
 ends the inner one as well.
+
+Unlike `PyThreadState_SetAsyncExc`, a signal interrupts `time.sleep` and most system calls. Python overlooks
+one that arrives directly before such a call, so the watcher repeats it every 100 ms until the handler has
+run. If the task swallows the exception or does not return from C code, the worker kills the executor after
+the grace period.
 """
 
 from __future__ import annotations

@@ -23,6 +23,7 @@ def blocks(page: Path, language: str) -> list[str]:
 PAGES = [page for page in sorted((ROOT / "docs").rglob("*.md")) if "\n>>> " in page.read_text()]
 #: The module that the README's server loads, and the README's programs.
 SHOP, *README = blocks(ROOT / "README.md", "python")
+QUICKSTART = blocks(ROOT / "docs/quickstart.md", "python")
 #: Whole programs. The comment after each `print` is its output.
 PROGRAMS = {
     **{f"README-{n}": text for n, text in enumerate(README, 1)},
@@ -35,13 +36,14 @@ PROGRAMS = {
         name: blocks(ROOT / f"docs/guides/{name}.md", "python")[0]
         for name in ("actors", "serving", "streams", "queues", "cache")
     },
-    **{f"quickstart-{n}": text for n, text in enumerate(blocks(ROOT / "docs/quickstart.md", "python"), 1)},
+    **{f"quickstart-{n}": text for n, text in enumerate(QUICKSTART, 1) if text != SHOP},
 }
 
 
 def test_the_examples_are_found() -> None:
     assert sum(page.read_text().count("\n>>> ") for page in PAGES) > 50
     assert len(PROGRAMS) >= 6
+    assert SHOP in QUICKSTART
 
 
 # `make test` runs the guides from a laptop, in Tests/Cluster/hosts.

@@ -2,6 +2,10 @@
 
 The executor returns from its main program, so Python itself joins threads, runs exit handlers and finalises
 objects. This module only tells the worker, and bounds the time.
+
+After the time limit, a thread reports what still runs and interrupts the main thread. Later, `faulthandler`
+writes the stacks and exits, which needs no GIL. The worker kills what is left. An interpreter of handles
+sends no outcome for its owner task, so the worker concludes that task when the process has exited.
 """
 
 from __future__ import annotations

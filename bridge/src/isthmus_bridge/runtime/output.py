@@ -3,6 +3,9 @@
 Descriptors 1 and 2 are memory files that the executor divides between tasks, so output of C code and child
 processes is captured too. This module flushes Python's buffers into them, and captures log records
 separately.
+
+Unlike pipes, memory files never block a task that prints, and the worker can read them after the executor has
+died. `sys.stdout` is line buffered, so that the worker can also read the lines of a running task.
 """
 
 from __future__ import annotations

@@ -1,4 +1,17 @@
-"""The record of a run, and its files. docs/internals/state-formats.md has the format."""
+"""The record of a run, and its files.
+
+Each run of a pipeline has a folder `runs/NUMBER`. Its `run.json` is replaced by a rename whenever steps start
+or end. It is an object with `version` (1), `number`, `started` (ISO 8601), `status`, `seconds`, `parameters`
+and `steps`. Each step follows its inputs, and has `name`, `inputs`, `language`, `status`, `seconds`,
+`backend`, `task_id`, `detail`, `metrics` and, unless it is older, `host`. At a URL, a run writes the empty
+object `claim-RANDOM` into the folder of the next number. If a listing then shows only that claim, the empty
+object `begun` takes the number; otherwise the run removes its claim and tries again. The files follow when
+the run ends, with `run.json` last. A metric that is not finite is the text `nan`, `inf` or `-inf`. Unknown
+fields are ignored, and a record of another version is left out with a warning.
+
+The running process holds an `flock` on the file `lock`. A record with the status `running` and no such lock
+is read as `killed`. `python/tests/ml/pipeline-run-1.json` is a record of version 1.
+"""
 
 from __future__ import annotations
 
