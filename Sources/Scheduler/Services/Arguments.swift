@@ -22,6 +22,17 @@ package struct Arguments {
         return numbers
     }
 
+    /// Empty if it is missing.
+    package func texts(_ key: String) throws(ServiceFailure) -> [String] {
+        guard let value = self[key] else { return [] }
+        if case .array(let elements) = value, case let texts = elements.compactMap(\.string),
+            texts.count == elements.count
+        {
+            return texts
+        }
+        throw wrong(key, "a list of texts")
+    }
+
     package func flag(_ key: String) throws(ServiceFailure) -> Bool? {
         guard let value = self[key] else { return nil }
         guard case .bool(let flag) = value else { throw wrong(key, "true or false") }

@@ -14,7 +14,7 @@ extension Call {
         "executors": ["restart"],
         "jobs": [
             "list", "list_page", "list_functions", "list_totals", "list_counts", "list_memory", "status",
-            "show", "cancel", "cancel_many", "retry", "run_now", "delete", "pause", "resume",
+            "show", "steps", "cancel", "cancel_many", "retry", "run_now", "delete", "pause", "resume",
         ],
         "locks": ["list", "acquire", "release"],
         "nodes": ["list"],

@@ -36,7 +36,7 @@ package final class Job {
     /// As in `define options`, after the number.
     package let options: [UInt8]
     /// The arguments, if they are the same for all tasks.
-    package let arguments: EncodedValue?
+    package private(set) var arguments: EncodedValue?
     /// The arguments of the setup with the files and the environment of the client that has defined it.
     package private(set) var code: EncodedValue?
     /// How many of its tasks share an executor.
@@ -185,6 +185,13 @@ extension Job {
         // This cannot fail: `append` has written every field, and reading does not parse the options.
         guard let copy = try? Job(reading: &reader) else { preconditionFailure("a job cannot read itself") }
         return copy
+    }
+
+    /// A job that was just made from a call, for tasks with any arguments and with this code.
+    package func shared(with code: EncodedValue?) -> Job {
+        arguments = nil
+        self.code = code
+        return self
     }
 
     fileprivate func beginRun(_ sequence: UInt64, for subject: Int64) {

@@ -98,8 +98,8 @@ extension ServiceHost {
     }
 
     /// The service and the name in the newest call of a session that has not ended.
-    package func newestOpenCall(of session: SessionID) -> (service: String, name: String)? {
-        callers[session]?.open.values.max { $0.id < $1.id }.map { ($0.service.name, $0.name) }
+    package func newestOpenCall(of session: SessionID) -> (service: String, verb: String, name: String)? {
+        callers[session]?.open.values.max { $0.id < $1.id }.map { ($0.service.name, $0.verb, $0.name) }
     }
 
     // MARK: Workers

@@ -57,6 +57,8 @@ package final class ServiceHost {
     package private(set) var written: UInt64 = 0
     package var stored: UInt64 = 0
     private var effects: Deque<(after: UInt64, effect: ServiceEffect)> = []
+    /// Those that do not wait for the store.
+    private var promptEffects: Deque<ServiceEffect> = []
     private var warnings: [String: Microseconds] = [:]
 
     package init(
@@ -177,6 +179,12 @@ package final class ServiceHost {
         hold(.run(job, task, arguments: arguments))
     }
 
+    /// The same without waiting for the store, so the next leader may not know of the task. Its session must
+    /// not get tasks in the other way, and no leader may use the id of that session again.
+    package func runAtOnce(_ job: Job, as task: TaskID, arguments: EncodedValue) {
+        promptEffects.append(.run(job, task, arguments: arguments))
+    }
+
     /// Sends a message to the part of a service in a worker. It is lost if the session of the worker ends.
     package func send(_ message: [UInt8], of service: any HostedService, to worker: SessionID) {
         hold(.message(ServiceMessage(service: service.name, message), to: worker))
@@ -220,10 +228,11 @@ package final class ServiceHost {
 
     func hold(_ effect: ServiceEffect) { effects.append((written, effect)) }
 
-    package var hasEffects: Bool { effects.first.map { $0.after <= stored } ?? false }
+    package var hasEffects: Bool { !promptEffects.isEmpty || effects.first.map { $0.after <= stored } ?? false }
 
     /// The next effect that need not wait any longer.
     package func nextEffect() -> ServiceEffect? {
+        if let effect = promptEffects.popFirst() { return effect }
         while hasEffects {
             let effect = effects.removeFirst().effect
             if case .reply(_, let caller) = effect, !caller.isConnected { continue }

@@ -92,8 +92,8 @@ def test_values_and_errors_are_those_of_a_future(client):
         client.enqueue(time.sleep, 100, timeout=0.1).result(SECONDS)
     with pytest.raises(isthmus.TaskLost):
         client.enqueue(os._exit, 1, idempotent=False).result(SECONDS)
-    with pytest.raises(isthmus.ServiceError, match=r"has succeeded.*more than 64 MiB"):
-        client.enqueue(bytes, 65 << 20).result(SECONDS)
+    with pytest.raises(isthmus.ServiceError, match=r"has succeeded.*more than 80 MiB"):
+        client.enqueue(bytes, 81 << 20).result(SECONDS)
 
 
 def test_coroutines_share_a_slot_and_report_each_for_itself(client):

@@ -52,6 +52,7 @@ from .errors import (
     SessionLost,
     SessionRefused,
     Snooze,
+    StepMismatch,
     TaskLost,
     TaskModuleNotFound,
     TaskNotLoadable,
@@ -84,12 +85,14 @@ if TYPE_CHECKING:
         Job,
         JobDetails,
         JobStatus,
+        StepStatus,
         report_progress,
         report_progress_async,
     )
     from ._services.enqueuing import Limit, Rate
     from ._services.job_calls import JobChanges
     from ._services.job_selection import JobSelection
+    from ._services.job_steps.api import Step, sleep, sleep_async, step, step_id
     from ._services.locks import Held, Lock
     from ._services.message import Message
     from ._services.nodes import NodeInfo
@@ -174,6 +177,9 @@ __all__ = [
     "SessionRefused",
     "Snooze",
     "StaleCodeWarning",
+    "Step",
+    "StepMismatch",
+    "StepStatus",
     "StoreMemory",
     "Stream",
     "Subscription",
@@ -211,6 +217,10 @@ __all__ = [
     "report_progress",
     "report_progress_async",
     "show_output",
+    "sleep",
+    "sleep_async",
+    "step",
+    "step_id",
     "swift",
     "task",
     "wait",
@@ -243,10 +253,16 @@ _OF_SERVICES = {
     "Rate": "enqueuing",
     "Schedule": "schedules",
     "ScheduleStatus": "schedules",
+    "Step": "job_steps.api",
+    "StepStatus": "enqueued",
     "Subscription": "topics",
     "Topic": "topics",
     "report_progress": "enqueued",
     "report_progress_async": "enqueued",
+    "sleep": "job_steps.api",
+    "sleep_async": "job_steps.api",
+    "step": "job_steps.api",
+    "step_id": "job_steps.api",
 }
 
 #: Other names that are imported on first use, with their modules.

@@ -64,6 +64,13 @@ class UnknownJob(IsthmusError, LookupError):
     """There is no job with this id, or the job ended more than `keep` seconds ago."""
 
 
+class StepMismatch(IsthmusError):
+    """A job has used the name of a step twice, or with another function or other arguments than recorded.
+
+    The job fails with this error even if it catches it, and does not use its `retries`.
+    """
+
+
 class ForkedClientError(ClusterError):
     """A forked child process used an unfinished future or an embedded cluster of its parent."""
 

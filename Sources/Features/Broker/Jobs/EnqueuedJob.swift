@@ -62,6 +62,7 @@ final class EnqueuedJob: Waiting {
 
         /// For new work, whose attempts go on counting.
         var forgiven: Past { Past(attempt: attempt, snoozes: snoozes) }
+        var withoutLosses: Past { Past(attempt: attempt, snoozes: snoozes, retriesLeft: retriesLeft) }
     }
 
     /// Its unfinished task.
@@ -117,6 +118,9 @@ final class EnqueuedJob: Waiting {
     var outcome: [EncodedValue] = []
     var output: [EncodedValue] = []
     var finished: Finished?
+    /// A row has the first if it is a job that has used steps, and the second if it is a step.
+    var steps: JobSteps?
+    var step: StepOfJob?
 
     var wait: Wait
     var isCancelled = false
@@ -160,6 +164,7 @@ final class EnqueuedJob: Waiting {
         let names = id.utf8.count + key.utf8.count + path.utf8.count + rules.limit.utf8.count
         return Limits.serviceRowBytes + names + error.utf8.count + progress.message.utf8.count + errorBytes
             + (arguments?.bytes.count ?? 0) + outcome.byteCount + output.byteCount
+            + (steps?.bytes ?? step?.bytes ?? 0)
     }
 
     /// A job without a delay does not wait for a clock that was set back.
@@ -196,6 +201,7 @@ final class EnqueuedJob: Waiting {
     /// Empty if only time has to pass.
     private func whyWaiting(at now: Microseconds) -> String {
         let retried = wait == .backoff ? "attempt \(past.attempt) has failed, and is retried: \(error)" : ""
+        if awaitsSteps, let name = steps?.awaited.min() { return "it waits for the step '\(name)'" }
         if now < notBefore { return retried }
         if let trouble = definition?.trouble { return trouble }
         if needsPlace { return "all places of the limit \(rules.limit) are taken" }
@@ -217,7 +223,8 @@ final class EnqueuedJob: Waiting {
             "done": count(progress.done), "total": count(progress.total),
             "message": .string(progress.message),
             "error": text(why), "number": .int(number), "path": .string(path), "snoozes": .int(past.snoozes),
-            "limit": text(rules.limit), "idempotent": .bool(definition?.isIdempotent ?? true),
+            "limit": text(rules.limit), "idempotent": 
+            .bool(step?.request.isIdempotent ?? definition?.isIdempotent ?? true),
         ]
         return .map(fields.map { NeutralPair(.string($0), $1) } + more)
     }

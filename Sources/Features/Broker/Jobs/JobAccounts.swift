@@ -34,6 +34,13 @@ struct JobAccounts {
     private mutating func count(_ job: EnqueuedJob, _ sign: Int) {
         let size = sign * job.bytes
         bytes += size
+        if let steps = job.step?.job.steps { steps.bytes += size }
+        share(size, of: job.step?.job ?? job)
+        if job.step == nil { tally(job, sign) }
+        countDefinition(of: job, sign)
+    }
+
+    private mutating func share(_ size: Int, of job: EnqueuedJob) {
         if job.end != nil { finishedBytes += size }
         if job.counted == .failed {
             failedBytes += size
@@ -41,12 +48,18 @@ struct JobAccounts {
         } else if job.end != nil {
             doneShares.add(size, of: job)
         }
+    }
+
+    private mutating func tally(_ job: EnqueuedJob, _ sign: Int) {
         let tally = tallies[job.path] ?? Tally(job.function)
         tally.counts[job.counted, default: 0] += sign
         totals[job.counted, default: 0] += sign
         tally.total += sign
         if tally.total == 0 { tallies[job.path] = nil }
         if tally.total == 1 { tallies[job.path] = tally }
+    }
+
+    private mutating func countDefinition(of job: EnqueuedJob, _ sign: Int) {
         guard let definition = job.definition else { return }
         let before = Self.finishedBytes(of: definition)
         definition.users += sign

@@ -2,7 +2,7 @@ import Services
 import TaskModel
 import Wire
 
-/// One step of what lasts of jobs. `StoredJobChange.swift` has its stored form.
+/// One change of what lasts of jobs. `StoredJobChange.swift` has its stored form.
 enum JobChange {
     struct NewJob {
         var id: String
@@ -30,12 +30,13 @@ enum JobChange {
     case hold(key: String, job: String, until: Microseconds)
     case unhold(key: String)
     case add(NewJob)
-    case step(job: String, JobStep)
+    case addStep(NewJob, StepRequest, job: String)
+    case event(job: String, JobEvent)
     case expire(job: String)
 }
 
-/// What happens to one job.
-enum JobStep {
+/// What happens to one job, or to one step.
+enum JobEvent {
     struct End {
         var state: EnqueuedJob.State
         var time: Microseconds
@@ -69,6 +70,16 @@ enum JobStep {
     /// What a finished job keeps for a retry. In a snapshot.
     case keep(definition: String, arguments: EncodedValue)
     case retry(at: Microseconds, client: Int64)
+    /// Its steps are dropped, and further ones get other ids. A snapshot also says whether they are outdated.
+    case beginRound(Int64, areOutdated: Bool = false)
+    /// Its attempt gives up its process, because it waits for these steps.
+    case suspend(for: [String])
+    /// The task of that attempt is over. The job gets the next one when one of those steps has ended.
+    case awaitSteps(EnqueuedJob.Past)
+    /// Its attempt has asked for a step that is not the recorded one.
+    case mismatch(String)
+    /// The job of this step has gone on after its error.
+    case handle
     /// Only version 2 has stored this.
     case past(attempt: Int64, hasBegun: Bool, retriesLeft: Int64?)
 }

@@ -15,7 +15,7 @@ enum JobAction: String {
     /// Besides those of the filter.
     fileprivate var argumentNames: [String] {
         switch self {
-        case .retry: ["after", "until", "force"]
+        case .retry: ["after", "until", "force", "anew"]
         case .update: ["after", "until", "definition"]
         case .cancel: ["after", "until", "running"]
         case .delete, .runNow: ["after", "until"]
@@ -60,7 +60,9 @@ extension Jobs {
         let filter = try JobFilter(arguments, now: host.now)
         let isOne = try !isForMany(call, arguments, host)
         let stops = try arguments.flag("running") ?? true
-        let isForced = try arguments.flag("force") == true || isOne
+        let retrying = Retrying(
+            isOne: isOne, takesCancelled: isOne || filter.state != nil,
+            isForced: try arguments.flag("force") == true, beginsAnew: try arguments.flag("anew") == true)
         // Jobs that are enqueued meanwhile are left alone.
         let until = try arguments.number("until", in: 0...Int64.max - 1) ?? state.lastNumber
         var (rest, code) = (ArraySlice<JobIndex.Entry>(), JobDefinition?.none)
@@ -71,6 +73,9 @@ extension Jobs {
         if !isOne {
             rest = state.index.entries(after: try arguments.number("after") ?? 0, before: until + 1)
         } else if let job = state.jobs[call.name] {
+            if let step = job.step, action != .cancel, action != .runNow {
+                throw ServiceFailure(.invalid, "\(job.id) is a step; name its job \(step.job.id) instead")
+            }
             rest = [JobIndex.Entry(number: job.number, job: job)]
         } else {
             return host.answer(call, .null)
@@ -88,9 +93,7 @@ extension Jobs {
             budget.spend(ScanBudget.row + (code == nil ? 0 : 2 * (job.arguments?.bytes.count ?? 0)))
             var verdict = Verdict.passed
             switch action {
-            case .retry:
-                let isNamed = isOne || filter.state != nil
-                verdict = retry(job, evenIfCancelled: isNamed, isForced: isForced, for: call, host)
+            case .retry: verdict = retry(job, retrying, for: call, host)
             case .delete: verdict = delete(job, host)
             case .cancel: verdict = cancelAmongMany(job, evenIfBegun: stops, host)
             case .runNow: verdict = runNow(job, host)
@@ -109,16 +112,19 @@ extension Jobs {
         host.finish(call, reply, recording: nil)
     }
 
-    private func retry(
-        _ job: EnqueuedJob, evenIfCancelled: Bool, isForced: Bool, for call: Call, _ host: ServiceHost
-    )
-        -> Verdict
-    {
-        guard job.end?.state == .failed || job.end?.state == .cancelled && evenIfCancelled else {
+    private struct Retrying {
+        let isOne: Bool
+        let takesCancelled: Bool
+        let isForced: Bool
+        let beginsAnew: Bool
+    }
+
+    private func retry(_ job: EnqueuedJob, _ how: Retrying, for call: Call, _ host: ServiceHost) -> Verdict {
+        guard job.end?.state == .failed || job.end?.state == .cancelled && how.takesCancelled else {
             return .passed
         }
         guard let arguments = job.arguments else { return .skipped(why: Self.lackOfArguments) }
-        guard isForced || !job.hasBegun || job.definition?.isIdempotent == true else {
+        guard how.isForced || how.isOne || !job.hasBegun || job.definition?.isIdempotent == true else {
             return .skipped(
                 why: "it is not idempotent, and may have done its work; name its id, or force the retry")
         }
@@ -126,6 +132,16 @@ extension Jobs {
         guard host.hasRoom(for: arguments.bytes.count + Limits.serviceRowBytes) else {
             return .skipped(why: "unfinished work fills --broker-memory; try again when it is done")
         }
+        let repeated = how.beginsAnew ? job.steps?.all ?? [] : stepsToRetry(of: job)
+        if !how.isForced,
+            let step = repeated.first(where: { $0.hasBegun && $0.step?.request.isIdempotent == false })?.step
+        {
+            return .skipped(
+                why: "its step '\(step.request.name)' is not idempotent, and may have done its work; check "
+                    + "that, and force the retry")
+        }
+        if how.beginsAnew { beginAnew(job, host) }
+        for step in repeated where !how.beginsAnew { record(.expire(job: step.id), host) }
         record(.retry(at: host.now, client: call.id.session.number), of: job, host)
         return .changed
     }
@@ -137,12 +153,15 @@ extension Jobs {
     private func delete(_ job: EnqueuedJob, _ host: ServiceHost) -> Verdict {
         guard job.end != nil else { return .skipped(why: "it has not ended; cancel it first") }
         if state.heldKeys[job.key]?.job == job.id { record(.unhold(key: job.key), host) }
-        record(.expire(job: job.id), host)
+        expire(job, host)
         return .changed
     }
 
     private func runNow(_ job: EnqueuedJob, _ host: ServiceHost) -> Verdict {
-        guard job.end == nil, job.run == nil, host.now < job.notBefore else { return .passed }
+        let hasHastened = job.end == nil && hastenSteps(of: job, host)
+        guard job.end == nil, job.run == nil, !job.awaitsSteps, host.now < job.notBefore else {
+            return hasHastened ? .changed : .passed
+        }
         record(.wait(.notAtAll, until: host.now, job.past), of: job, host)
         return .changed
     }

@@ -29,13 +29,21 @@ final class JobDefinition: Waiting {
 
     init(_ name: String, _ template: Job) {
         (self.name, self.template) = (name, template)
-        let parts = name.split(separator: "@", maxSplits: 1)
-        path = parts.count == 2 ? "\(parts[1]):\(template.function)" : template.function
+        path = Self.path(of: template.function, definedAs: name)
         super.init(number: .max)
+    }
+
+    static func path(of function: String, definedAs name: String) -> String {
+        let parts = name.split(separator: "@", maxSplits: 1)
+        return parts.count == 2 ? "\(parts[1]):\(function)" : function
     }
 
     /// Options that cannot be read were refused with the definition.
     private(set) lazy var isIdempotent = (try? template.optionFields())?["idempotent"]?.flag ?? true
+    /// Only steps can have this option.
+    private(set) lazy var deadline = (try? template.optionFields())?["deadline_ms"]?.unsigned.map {
+        Microseconds(clamping: min($0, UInt64(Limits.messageDelayMax / 1_000))) * 1_000
+    }
 }
 
 /// A line in which clients take turns (start-time fair queueing): a job's rank follows that of its client's

@@ -91,9 +91,9 @@ extension Jobs {
         if let job = state.keys[asked.key] {
             let growth = call.valueBytes - (job.arguments?.bytes.count ?? 0)
             if growth > 0 { try checkRoom(for: growth, host) }
-            let step = JobStep.replace(
+            let event = JobEvent.replace(
                 definition: definition.name, arguments: asked.arguments, due: asked.due)
-            host.finish(call, .string(job.id), recording: JobChange.step(job: job.id, step).stored)
+            host.finish(call, .string(job.id), recording: JobChange.event(job: job.id, event).stored)
             return recall(job, host)
         }
         try checkRoom(for: call.valueBytes, host)
@@ -114,12 +114,12 @@ extension Jobs {
         return state.heldKeys[asked.key].flatMap { now < $0.time ? $0.job : nil }
     }
 
-    private func checkRoom(for count: Int, _ host: ServiceHost) throws(ServiceFailure) {
+    func checkRoom(for count: Int, _ host: ServiceHost) throws(ServiceFailure) {
         guard host.hasRoom(for: count + 2 * Limits.serviceRowBytes) else {
             throw ServiceFailure(
                 .limit,
-                "the services have no room for another job; \(state.jobs.count) jobs take \(bytes) bytes, of "
-                    + "which failed ones \(state.accounts.failedBytes), and --broker-memory is "
+                "the services have no room for another job or step; \(state.jobs.count) jobs take \(bytes) "
+                    + "bytes, of which failed ones \(state.accounts.failedBytes), and --broker-memory is "
                     + "\(host.bytesMax). Cancel or delete some (`isthmus jobs`), or raise it")
         }
     }

@@ -45,8 +45,8 @@ final class JobPlaces {
         handOn(name)
     }
 
-    /// The job ends its task in `body`, and keeps its place for the next one. Only the leader does this, so
-    /// no stored job has a place without a task.
+    /// The job ends its task in `body`, and keeps its place for the next one. Of the jobs without a task,
+    /// a snapshot gives a place only to those that wait for their steps.
     func keepPlace(of job: EnqueuedJob, during body: () -> Void) {
         guard job.hasPlace else { return body() }
         limits[job.rules.limit]?.holders += 1

@@ -50,7 +50,7 @@ final class JobRoom {
         dropped[job.counted, default: 0] += 1
         // Its definition must not wait for further jobs, or another job would be dropped in its place.
         if let definition = job.definition, definition.users == 1 { definition.idleSince = 0 }
-        service.record(.expire(job: job.id), host)
+        service.expire(job, host)
         return true
     }
 

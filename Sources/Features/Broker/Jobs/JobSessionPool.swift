@@ -18,6 +18,9 @@ final class JobSessionPool {
             let code: EncodedValue?
             /// Only tasks of one session can share an executor, so such a definition has exactly one.
             let sharingDefinition: String?
+            /// Nil for jobs, which must not fill the sessions of the steps for which they wait. The tasks of
+            /// idempotent steps overtake all others, and those of a session have to arrive in order.
+            let areStepsIdempotent: Bool?
         }
 
         fileprivate let key: Key
@@ -85,7 +88,7 @@ final class JobSessionPool {
 
     /// The id of the job's next task. If there is no room for one, its definition waits until there is.
     func addTask(for job: EnqueuedJob, of definition: JobDefinition, _ host: ServiceHost) -> TaskID? {
-        guard let session = session(for: job.client, of: definition, host) else {
+        guard let session = session(for: job, of: definition, host) else {
             withoutSession.put(definition, at: max(job.due, definition.pausedUntil))
             return nil
         }
@@ -135,8 +138,9 @@ final class JobSessionPool {
         changedClients.insert(session.client)
     }
 
-    private func session(for client: Int64, of definition: JobDefinition, _ host: ServiceHost) -> Session? {
-        let group = definition.group ?? group(of: definition)
+    private func session(for job: EnqueuedJob, of definition: JobDefinition, _ host: ServiceHost) -> Session? {
+        let client = job.client
+        let group = definition.group ?? group(of: definition, isOfSteps: job.step != nil)
         func least(of sessions: [Session]) -> Session? { sessions.min { $0.runs.count < $1.runs.count } }
         let wanted = ObjectIdentifier(definition)
         if let last = group.sessions.first(where: { $0.client == client && $0.definition == wanted }) {
@@ -153,11 +157,12 @@ final class JobSessionPool {
     }
 
     /// It compares the code, so a definition remembers the answer.
-    private func group(of definition: JobDefinition) -> Group {
+    private func group(of definition: JobDefinition, isOfSteps: Bool) -> Group {
         let template = definition.template
         let key = Group.Key(
             python: template.python, cloudpickle: template.cloudpickle, code: template.code,
-            sharingDefinition: template.concurrency > 1 ? definition.name : nil)
+            sharingDefinition: template.concurrency > 1 ? definition.name : nil,
+            areStepsIdempotent: isOfSteps ? definition.isIdempotent : nil)
         let group = groups[key] ?? Group(key)
         definition.group = group
         return group

@@ -16,7 +16,8 @@ extension JobState {
         }
         for job in index.entries().lazy.compactMap(\.job) {
             write(.add(job.asEnqueued))
-            job.steps { write(.step(job: job.id, $0)) }
+            job.events { write(.event(job: job.id, $0)) }
+            job.describeSteps(write)
         }
     }
 }
@@ -31,8 +32,22 @@ extension EnqueuedJob {
             arguments: end == nil ? arguments : nil)
     }
 
-    /// The steps that lead from `asEnqueued` to its present state.
-    fileprivate func steps(_ write: (JobStep) -> Void) {
+    fileprivate func describeSteps(_ write: (JobChange) -> Void) {
+        guard let steps else { return }
+        write(.event(job: id, .beginRound(steps.round, areOutdated: steps.areOutdated)))
+        for row in steps.all {
+            guard let step = row.step else { continue }
+            write(.addStep(row.asEnqueued, step.request, job: id))
+            row.events { write(.event(job: row.id, $0)) }
+            if step.isHandled { write(.event(job: row.id, .handle)) }
+        }
+        if let why = steps.mismatch { write(.event(job: id, .mismatch(why))) }
+        if steps.isSuspended || awaitsSteps { write(.event(job: id, .suspend(for: steps.awaited.sorted()))) }
+        if awaitsSteps { write(.event(job: id, .awaitSteps(past))) }
+    }
+
+    /// The events that lead from `asEnqueued` to its present state.
+    fileprivate func events(_ write: (JobEvent) -> Void) {
         for error in errors { write(.error(error, retriesLeft: nil)) }
         if past != Past() || wait != (due > enqueued ? .delay : .notAtAll) {
             write(.wait(wait, until: due, past))
@@ -49,7 +64,7 @@ extension EnqueuedJob {
         guard let end else { return }
         write(
             .end(
-                JobStep.End(state: end.state, time: end.time, error: error, outcome: outcome, output: output))
+                JobEvent.End(state: end.state, time: end.time, error: error, outcome: outcome, output: output))
         )
         if let definition, let arguments { write(.keep(definition: definition.name, arguments: arguments)) }
     }

@@ -32,7 +32,10 @@ final class JobStarter {
             }
             row.leaveLine()
             switch row {
-            case let job as EnqueuedJob where job.end != nil: service.record(.expire(job: job.id), host)
+            case let job as EnqueuedJob where job.end != nil: service.expire(job, host)
+            case let job as EnqueuedJob where job.isCancelled: service.end(job, as: .cancelled, "", host)
+            case let sleep as EnqueuedJob where sleep.step?.request.isSleep == true:
+                service.end(sleep, as: .succeeded, "", host)
             case let job as EnqueuedJob:
                 state.noteDue(job)
                 advance(job, since: job.due)
@@ -115,8 +118,14 @@ final class JobStarter {
         guard let arguments = job.arguments else { preconditionFailure("an unfinished job has arguments") }
         definition.ready.noteServed(job)
         if definition.probe === job { definition.probe = nil }
+        if job.steps?.areOutdated == true { service.beginAnew(job, host) }
         service.record(.run(task), of: job, host)
-        host.run(definition.template, as: task, arguments: arguments)
+        // A job waits for each of its steps, so the store is left out where a second run is allowed.
+        if job.step != nil, definition.isIdempotent {
+            host.runAtOnce(definition.template, as: task, arguments: arguments)
+        } else {
+            host.run(definition.template, as: task, arguments: arguments)
+        }
         state.review(definition)
     }
 

@@ -89,14 +89,22 @@ final class JobState {
             agenda.put(held, at: end)
         case .unhold(let key): free(key)
         case .add(let new): return add(new)
-        case .step(let id, let step):
-            guard let job = jobs[id], step.fits(hasEnded: job.end != nil) else { return false }
+        case .addStep(let new, let request, let id): return jobs[id].map { add(new, request, to: $0) } ?? false
+        case .event(let id, let event):
+            guard let job = jobs[id], event.fits(hasEnded: job.end != nil) else { return false }
+            // The accounts of the job include its steps.
+            if case .beginRound = event, !dropSteps(of: job) { return false }
             accounts.remove(job)
             defer { accounts.add(job) }
-            return apply(step, to: job)
+            return apply(event, to: job)
         case .expire(let id):
-            guard let job = jobs.removeValue(forKey: id), job.end != nil else { return false }
+            guard let job = jobs.removeValue(forKey: id), job.end != nil, dropSteps(of: job)
+            else { return false }
             accounts.remove(job)
+            if let step = job.step {
+                step.job.steps?.remove(job, named: step.request.name)
+                return true
+            }
             job.leaveLine()
             job.finished.take()?.leaveLine()
             review(job.definition)
@@ -181,8 +189,8 @@ final class JobState {
         agenda.put(job, at: job.notBefore)
     }
 
-    private func apply(_ step: JobStep, to job: EnqueuedJob) -> Bool {
-        switch step {
+    private func apply(_ event: JobEvent, to job: EnqueuedJob) -> Bool {
+        switch event {
         case .run(let task): return beginRun(of: job, as: task)
         case .start(let attempt, let time):
             job.past.attempt = attempt
@@ -227,6 +235,7 @@ final class JobState {
             job.arguments = arguments
             return job.definition != nil
         case .retry(_, let client): return retry(job, for: client)
+        case .beginRound, .suspend, .awaitSteps, .mismatch, .handle: applyToSteps(event, of: job)
         }
         return true
     }
@@ -237,6 +246,7 @@ final class JobState {
         // A snapshot also has the last task of a finished job.
         if job.definition == nil { return true }
         job.run = EnqueuedJob.Run()
+        job.steps?.attemptEnded()
         tasks[task] = job
         job.leaveLine()
         setTurn(of: job, true)
@@ -275,6 +285,7 @@ final class JobState {
         if job.definition !== definition { move(job, to: definition) }
         job.arguments = arguments
         job.past = job.past.forgiven
+        job.steps?.areOutdated = true
         job.changeRun { run in
             run.isRecalled = true
             run.nextDue = due
@@ -284,11 +295,12 @@ final class JobState {
         job.isUnwanted = false
     }
 
-    private func finish(_ job: EnqueuedJob, _ end: JobStep.End) {
+    private func finish(_ job: EnqueuedJob, _ end: JobEvent.End) {
         endRun(of: job)
         if let rate = job.rate.take() { rate.users -= 1 }
         if keys[job.key] === job { keys[job.key] = nil }
-        if end.output == nil {
+        // A step that is retried gets both from its job again.
+        if end.output == nil || job.step != nil {
             job.definition = nil
             job.arguments = nil
         }
@@ -297,6 +309,7 @@ final class JobState {
         job.end = (end.state, end.time)
         job.error = end.error
         job.wait = .notAtAll
+        if let step = job.step { return noteEnd(of: step, at: end.time) }
         agenda.put(job, at: job.expiry)
         let place = EnqueuedJob.Finished(job)
         job.finished = place
@@ -332,7 +345,7 @@ final class JobState {
             run.isRecalled = true
             run.isOutdated = true
         }
-        guard job.end == nil, job.run == nil else { return }
+        guard job.end == nil, job.run == nil, !job.awaitsSteps else { return }
         standAside(job)
         agenda.put(job, at: job.notBefore)
     }
@@ -344,14 +357,77 @@ final class JobState {
         review(job.rate)
         review(job.definition)
         if job.run.take() != nil, let task = job.task { tasks[task] = nil }
+        job.steps?.attemptEnded()
+    }
+
+    // MARK: Steps
+
+    private func add(_ new: JobChange.NewJob, _ request: StepRequest, to job: EnqueuedJob) -> Bool {
+        let definition = definitions[new.definition]
+        guard new.definition.isEmpty || definition != nil && new.arguments != nil else { return false }
+        let row = EnqueuedJob(new, definition: definition)
+        row.step = StepOfJob(request, of: job)
+        guard jobs.updateValue(row, forKey: row.id) == nil, job.openSteps().insert(row, named: request.name)
+        else { return false }
+        lastNumber = max(lastNumber, row.number)
+        if definition != nil || request.isSleep { enter(row, rate: nil) }
+        accounts.add(row)
+        return true
+    }
+
+    private func applyToSteps(_ event: JobEvent, of job: EnqueuedJob) {
+        switch event {
+        case .beginRound(let round, let areOutdated):
+            job.steps = JobSteps(round: round, areOutdated: areOutdated)
+        case .suspend(let names):
+            job.openSteps().isSuspended = true
+            job.openSteps().awaited = Set(names)
+        case .mismatch(let why): job.openSteps().mismatch = why
+        case .handle: job.step?.isHandled = true
+        case .awaitSteps(let past):
+            let steps = job.openSteps()
+            let awaited = steps.awaited
+            let end = steps.endOfSleep
+            job.past = past
+            // Its steps are its work, so no other job with its limit may begin meanwhile.
+            places.take(job)
+            places.keepPlace(of: job) { set(job, toWait: end == nil ? .notAtAll : .delay, until: end ?? job.due) }
+            steps.awaited = awaited
+            if !awaited.isEmpty { job.leaveLine() }
+        default: preconditionFailure("the event does not concern steps")
+        }
+    }
+
+    private func noteEnd(of step: StepOfJob, at time: Microseconds) {
+        let job = step.job
+        guard let steps = job.steps else { return }
+        steps.unfinished -= 1
+        steps.hasAdvanced = true
+        guard steps.awaited.contains(step.request.name) else { return }
+        guard job.run == nil else { return steps.awaited = [] }
+        accounts.remove(job)
+        places.keepPlace(of: job) { set(job, toWait: .notAtAll, until: time) }
+        job.rank = 0
+        accounts.add(job)
+    }
+
+    /// Returns false if one of them has not ended.
+    private func dropSteps(of job: EnqueuedJob) -> Bool {
+        guard let steps = job.steps else { return true }
+        for step in steps.all {
+            jobs[step.id] = nil
+            accounts.remove(step)
+        }
+        return steps.unfinished == 0
     }
 }
 
-extension JobStep {
+extension JobEvent {
     fileprivate func fits(hasEnded: Bool) -> Bool {
         switch self {
-        case .update: true
-        case .keep, .retry: hasEnded
+        case .update, .beginRound: true
+        case .suspend, .awaitSteps, .mismatch: !hasEnded
+        case .keep, .retry, .handle: hasEnded
         case .run, .start, .begin, .progress, .error, .wait, .requeue, .recall, .cancel, .replace, .end,
             .past:
             !hasEnded

@@ -72,6 +72,8 @@ extension Jobs {
 
     func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost) {
         guard let job = state.tasks[task], let run = job.run else { return }
+        // The retry of a cancelled job must not repeat a step that has done its work.
+        if job.step != nil, job.isCancelled, outcome.status == .value { return succeed(job, with: outcome, host) }
         if job.isCancelled || outcome.status == .cancelled && !run.isRecalled {
             return end(job, as: .cancelled, "", host)
         }
@@ -80,6 +82,7 @@ extension Jobs {
         noteStart(of: job, attempt: Int64(outcome.attempt), host)
         let known = (unfitWorkers[job.id] ?? []).suffix(Limits.unfitWorkersKeptMax - 1)
         unfitWorkers[job.id] = outcome.unfitWorker.map { known + [$0] }
+        if settleStopped(job, with: outcome, host) { return }
         if case .snoozed(let delay) = outcome.ending {
             var past = job.past
             past.attempt = max(past.attempt - 1, 0)
@@ -99,6 +102,10 @@ extension Jobs {
     private func repeats(_ job: EnqueuedJob, after outcome: KeptOutcome, _ host: ServiceHost) -> Bool {
         guard job.definition?.isIdempotent == true else { return false }
         var past = job.past
+        let deadline = job.definition?.deadline.map { job.enqueued + $0 } ?? .max
+        guard host.now < deadline else { return false }
+        // A job may take any number of crashes as long as its steps get on.
+        if let steps = job.steps, exchange(&steps.hasAdvanced, with: false) { past = past.withoutLosses }
         switch outcome.ending {
         // The code that has failed is no longer that of the job.
         case _ where job.run?.isOutdated == true: break
@@ -109,7 +116,9 @@ extension Jobs {
             guard let retries = outcome.retries, case let left = past.retriesLeft ?? retries.count, left > 0
             else { return false }
             past.retriesLeft = left - 1
-            wait(.backoff, until: host.now + retries.delay(retries.count - left + 1), with: past, job, host)
+            let due = host.now + retries.delay(retries.count - left + 1)
+            guard due < deadline else { return false }
+            wait(.backoff, until: due, with: past, job, host)
             return true
         }
         // It stays ahead of the jobs that became due after it.
@@ -145,11 +154,13 @@ extension Jobs {
         // A small result must not be lost because further jobs have taken all room.
         let growth = outcome.record.byteCount - (job.arguments?.bytes.count ?? 0)
         let failed = room.spareBytes - (state.accounts.finishedBytes - state.accounts.failedBytes)
+        // A step without its value is of no use to its job, and a retry has to run it again.
+        let unkept: EnqueuedJob.State = job.step == nil ? .succeeded : .failed
         if growth <= Limits.serviceRowBytes || host.hasRoom(for: growth + failed) {
-            return end(job, as: .succeeded, outcome.problem, keeping: outcome.record, host)
+            return end(job, as: outcome.record.isEmpty ? unkept : .succeeded, outcome.problem, keeping: outcome.record, host)
         }
         let why = "there was no room for its value; delete failed jobs, or raise --broker-memory"
-        end(job, as: .succeeded, why, answering: outcome.record, host)
+        end(job, as: unkept, why, answering: outcome.record, host)
     }
 
     /// A task with an outcome has passed `keep`, and its job has left it.
@@ -204,15 +215,17 @@ extension Jobs {
         output: [EncodedValue] = [], answering unkept: [EncodedValue]? = nil, _ host: ServiceHost
     ) {
         unfitWorkers[job.id] = nil
+        if how == .cancelled, awaitsCancelledSteps(job, host) { return answerWaiting(for: job, host) }
         // Before the end, so that no leader finds the key free.
         if how != .cancelled, job.rules.keyHeldFor > 0 {
             record(.hold(key: job.key, job: job.id, until: host.now + job.rules.keyHeldFor), host)
         }
-        let end = JobStep.End(
+        let end = JobEvent.End(
             state: how, time: host.now, error: Self.cut(error), outcome: outcome,
             output: how == .succeeded ? nil : output)
         record(.end(end), of: job, host)
-        if how == .failed {
+        answerCalls(for: job, host)
+        if how == .failed, job.step == nil {
             host.warn(
                 "job",
                 "the job \(job.id) (\(job.function)) has failed: \(job.error) (further failures in the next "
@@ -229,7 +242,7 @@ extension Jobs {
         note("it was interrupted, as by the loss of its worker", of: job, host)
     }
 
-    private func note(_ text: String, of job: EnqueuedJob, _ host: ServiceHost) {
+    func note(_ text: String, of job: EnqueuedJob, _ host: ServiceHost) {
         let error = EnqueuedJob.AttemptError(attempt: job.past.attempt, time: host.now, text: Self.cut(text))
         // The last leader may have stored the error, and not what follows from it.
         if let last = job.errors.last, last.attempt == error.attempt, last.text == error.text { return }

@@ -9,6 +9,7 @@
 //     JobStarter.swift    when a job gets a task
 //     JobTasks.swift      what follows when that ends
 //     JobRoom.swift       which finished jobs give way to new work
+//     Steps/              the named calls of a job, whose outcomes it keeps
 
 import Services
 import TaskModel
@@ -61,8 +62,8 @@ final class Jobs: TaskFollower {
 
     func record(_ change: JobChange, _ host: ServiceHost) { host.record(change.stored, of: self) }
 
-    func record(_ step: JobStep, of job: EnqueuedJob, _ host: ServiceHost) {
-        record(.step(job: job.id, step), host)
+    func record(_ event: JobEvent, of job: EnqueuedJob, _ host: ServiceHost) {
+        record(.event(job: job.id, event), host)
     }
 
     func apply(_ change: Change) throws(WireError) {
@@ -74,6 +75,7 @@ final class Jobs: TaskFollower {
     // MARK: Verbs
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
+        if let verb = StepVerb(rawValue: call.verb) { return try self.call(call, verb, host) }
         guard let verb = Verb(rawValue: call.verb) else {
             guard let action = JobAction(rawValue: call.verb) else { throw call.unknownVerb }
             return try change(call, by: action, host)
@@ -142,10 +144,12 @@ final class Jobs: TaskFollower {
 
     /// The job ends with its task, so that its key is not free while its function runs.
     func cancel(_ job: EnqueuedJob, evenIfBegun: Bool, _ host: ServiceHost) {
+        if evenIfBegun, job.end != nil { cancelSteps(of: job, host) }
         guard job.end == nil, !job.isCancelled, evenIfBegun || !job.hasBegun else { return }
         if job.run == nil { return end(job, as: .cancelled, "", host) }
         if evenIfBegun { record(.cancel, of: job, host) }
         cancelTask(of: job, host)
+        if evenIfBegun { cancelSteps(of: job, host) }
     }
 
     private func noteProgress(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {

@@ -12,6 +12,8 @@ import Wire
 extension JobChange {
     private static let jobVersion: Int64 = 3
     private static let definitionVersion: Int64 = 1
+    /// With it come the kinds `round`, `suspend`, `await`, `mismatch` and `handled`.
+    private static let stepVersion: Int64 = 1
 
     var stored: Change {
         switch self {
@@ -35,7 +37,13 @@ extension JobChange {
             ]
             let texts = [job.key, job.function, job.definition, rules.rate.name, job.path, rules.limit]
             return Change("job", job.id, numbers, texts: texts, values: job.arguments.map { [$0] } ?? [])
-        case .step(let job, let step): return step.stored(of: job)
+        case .addStep(let step, let request, let job):
+            return Change(
+                "step", step.id,
+                [Self.stepVersion, step.number, step.enqueued, step.due, step.client, request.isIdempotent ? 1 : 0],
+                texts: [step.function, step.path, step.definition, request.name, job],
+                values: [EncodedValue(.raw, request.fingerprint)] + (step.arguments.map { [$0] } ?? []))
+        case .event(let job, let event): return event.stored(of: job)
         case .expire(let job): return Change("expire", job)
         }
     }
@@ -60,9 +68,22 @@ extension JobChange {
         case "hold": self = .hold(key: name, job: try reader.text(), until: try reader.number())
         case "unhold": self = .unhold(key: name)
         case "job": self = .add(try Self.newJob(name, &reader))
+        case "step": self = try Self.newStep(name, &reader)
         case "expire": self = .expire(job: name)
-        default: self = .step(job: name, try JobStep(change, &reader))
+        default: self = .event(job: name, try JobEvent(change, &reader))
         }
+    }
+
+    private static func newStep(_ id: String, _ reader: inout ChangeReader) throws(WireError) -> JobChange {
+        _ = try reader.version(upTo: stepVersion)
+        let fingerprint = try reader.value().bytes
+        let step = NewJob(
+            id: id, number: try reader.number(), key: "", function: try reader.text(), path: try reader.text(),
+            enqueued: try reader.number(), due: try reader.number(), client: try reader.number(),
+            rules: EnqueuedJob.Rules(), definition: try reader.text(), arguments: reader.values.first)
+        let request = StepRequest(
+            name: try reader.text(), fingerprint: fingerprint, isIdempotent: try reader.number() != 0)
+        return .addStep(step, request, job: try reader.text())
     }
 
     private static func newJob(_ id: String, _ reader: inout ChangeReader) throws(WireError) -> NewJob {
@@ -92,7 +113,7 @@ extension JobChange {
     }
 }
 
-extension JobStep {
+extension JobEvent {
     fileprivate func stored(of id: String) -> Change {
         switch self {
         case .run(let task): Change("run", id, [task.session.number, Int64(bitPattern: task.sequence)])
@@ -117,6 +138,11 @@ extension JobStep {
         case .keep(let definition, let arguments):
             Change("kept", id, texts: [definition], values: [arguments])
         case .retry(let time, let client): Change("retry", id, [time, client])
+        case .beginRound(let round, let areOutdated): Change("round", id, [round, areOutdated ? 1 : 0])
+        case .suspend(let names): Change("suspend", id, texts: names)
+        case .awaitSteps(let past): Change("await", id, past.numbers)
+        case .mismatch(let why): Change("mismatch", id, texts: [why])
+        case .handle: Change("handled", id)
         case .past(let attempt, let hasBegun, let left):
             Change("past", id, [attempt, hasBegun ? 1 : 0, left ?? -1])
         }
@@ -156,6 +182,11 @@ extension JobStep {
                     output: count.map { Array(change.values.dropFirst($0)) }))
         case "kept": self = .keep(definition: try reader.text(), arguments: try reader.value())
         case "retry": self = .retry(at: try reader.number(), client: try reader.number())
+        case "round": self = .beginRound(try reader.number(), areOutdated: try reader.number() != 0)
+        case "suspend": self = .suspend(for: change.texts)
+        case "await": self = .awaitSteps(try EnqueuedJob.Past(reading: &reader))
+        case "mismatch": self = .mismatch(try reader.text())
+        case "handled": self = .handle
         case "past":
             self = .past(
                 attempt: try reader.number(), hasBegun: try reader.number() != 0,

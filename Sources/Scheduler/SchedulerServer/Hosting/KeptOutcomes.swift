@@ -5,8 +5,9 @@ import Wire
 import ZeroMQ
 
 extension Limits {
-    /// A value is stored in one entry, which keeps the scheduler's loop for about a tenth of a second.
-    static let keptValueBytesMax = 64 << 20
+    /// A value is stored in one entry, which keeps the scheduler's loop for about a tenth of a second. 64 MiB
+    /// of data fit with their encoding.
+    static let keptValueBytesMax = 80 << 20
     /// An exception with its traceback.
     static let keptFailureBytesMax = 2 << 20
 }

@@ -165,9 +165,7 @@ final class ServiceHosting: Part {
             equalCalls.taskGoesOn(task)
             return false
         }
-        let place = host.newestOpenCall(of: client.about.session).flatMap { service, name in
-            Limits.linePausePowers[service] == nil ? nil : WaitingLines.Place(service: service, name: name)
-        }
+        let place = host.newestOpenCall(of: client.about.session).flatMap(WaitingLines.Place.init(ofCall:))
         lines.taskWaits(task, attempt: attempt.number, of: line(of: task), at: place, now: now)
         return equalCalls.keepsSlot(task, attempt: attempt.number, at: place)
     }

@@ -22,7 +22,7 @@ extension Limits {
     static let linePause = Interval.milliseconds(20)
     /// That power, by service. Programs often gather their tasks at an event, and hardly ever at a lock.
     /// Counters and topics have no lines, because a barrier or a broadcast needs all its tasks.
-    static let linePausePowers = ["events": 1, "queues": 2, "locks": 3]
+    static let linePausePowers = ["events": 1, "steps": 1, "queues": 2, "locks": 3]
     /// Of so many further tasks, one is the newest: what ends a wait is mostly submitted last.
     static let lineNewestEvery = 4
     /// A line ends when none of its tasks has waited for so long.
@@ -37,10 +37,17 @@ final class WaitingLines {
         let name: String
     }
 
-    /// A lock, a queue or an event.
+    /// A lock, a queue or an event. The steps of all jobs are one place.
     struct Place: Hashable {
         let service: String
         let name: String
+
+        init?(ofCall call: (service: String, verb: String, name: String)) {
+            let isStep = call.service == "jobs" && ["step", "step_result"].contains(call.verb)
+            service = isStep ? "steps" : call.service
+            name = isStep ? "" : call.name
+            if Limits.linePausePowers[service] == nil { return nil }
+        }
     }
 
     private final class Line {

@@ -44,6 +44,13 @@ class Snooze(IsthmusError):
         return f"run again in {self.seconds:g} s (only a job can snooze, with a scheduler of 0.5 or later)"
 
 
+class Suspension(BaseException):
+    """Ends the attempt of a job that gives up its process. It passes the job's handlers of `Exception`."""
+
+    def __str__(self) -> str:
+        return "the job gives up its process while it waits, and runs again afterwards"
+
+
 def type_name(value: object) -> str:
     """How the message of an error names the type of a value."""
     kind = type(value)

@@ -9,7 +9,7 @@ import traceback
 from contextvars import ContextVar
 from typing import Any, NamedTuple
 
-from isthmus_bridge.base.exceptions import Snooze
+from isthmus_bridge.base.exceptions import Snooze, Suspension
 from isthmus_bridge.base.limits import (
     EXCEPTION_BASES_MAX,
     EXCEPTION_BYTES_MAX,
@@ -110,6 +110,9 @@ def describe(error: BaseException, *, is_loading: bool = False) -> Failure:
 
 def _snooze_microseconds(error: BaseException) -> int | None:
     try:
+        # The scheduler knows for what such a job waits, and must only not count a failure.
+        if isinstance(error, Suspension):
+            return 0
         return round(error.seconds * 1e6) if isinstance(error, Snooze) else None
     except _RAISED_BY_CLASSES:
         return None

@@ -17,10 +17,9 @@ from .._protocol import service_records as records
 from .._protocol import wire
 from .._tasks.owner import Owner
 from .._tasks.running_task import get_task
-from .._values import outcomes
 from ..errors import ServiceError
 from .handle import Handle, calls_of, check_integer
-from .job_calls import SERVICE, JobChanges, answered, change, request, unknown
+from .job_calls import SERVICE, JobChanges, change, kept_record, outcome_of, request, unknown
 from .job_definitions import update
 from .steps import Steps, checked_timeout, run, run_async
 
@@ -39,8 +38,8 @@ class JobStatus:
 
     #: The id to pass to `Client.job`.
     id: str
-    #: "scheduled" during its delay or a snooze; "waiting" for a retry, its rate, its limit or a slot;
-    #: "running"; and finally "succeeded", "failed" or "cancelled".
+    #: "scheduled" during its delay, a snooze or a sleep; "waiting" for a retry, a step, its rate, its limit or
+    #: a slot; "running"; and finally "succeeded", "failed" or "cancelled".
     state: State
     #: The name of its function.
     function: str
@@ -73,6 +72,30 @@ class JobStatus:
 
 
 @dataclass(frozen=True)
+class StepStatus:
+    """The state of a job's step at one moment."""
+
+    #: Its name in the job.
+    name: str
+    #: What `step_id` returns. `client.job(id).details()` has the errors of its attempts and its output.
+    id: str
+    #: As for a job. A sleep is "scheduled" until it is over.
+    state: State
+    #: The name of its function; None for a sleep.
+    function: str | None
+    #: When the job first asked for it, in UTC.
+    started: datetime
+    #: The end of a sleep, or the earliest time of the next attempt.
+    due: datetime
+    #: When it ended; None until then.
+    ended: datetime | None
+    #: The number of its latest attempt; 0 before the first.
+    attempt: int
+    #: Why it or its last attempt failed, or why no worker can run it.
+    error: str | None
+
+
+@dataclass(frozen=True)
 class JobDetails:
     """How the attempts of a job have failed, and what the last one has written."""
 
@@ -86,6 +109,8 @@ class JobDetails:
     log: str
     #: The traceback of its exception.
     traceback: str
+    #: Its steps, in the order in which it has started them.
+    steps: list[StepStatus] = field(default_factory=list)
 
 
 def status_of(told: dict[str, Any]) -> JobStatus:
@@ -145,13 +170,14 @@ class Job(Handle, Generic[T]):
         return await run_async(self._result(timeout))
 
     def details(self) -> JobDetails:
-        """The errors of the job's attempts, and its output if it has failed."""
+        """The errors of the job's attempts, its steps, and its output if it has failed."""
         told = run(self._about("show"))
         errors = [
             (one["attempt"], EPOCH + timedelta(microseconds=one["time"]), one["error"])
             for one in told["errors"]
         ]
-        return JobDetails(errors, told["stdout"], told["stderr"], told["log"], told["traceback"])
+        steps = run(self._steps()) if told.get("steps") else []
+        return JobDetails(errors, told["stdout"], told["stderr"], told["log"], told["traceback"], steps)
 
     def arguments(self) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """The job's positional arguments and keywords. Raises `ServiceError` once it has succeeded."""
@@ -165,16 +191,25 @@ class Job(Handle, Generic[T]):
         words = f"the arguments of the job {self.id} are not kept: it has succeeded, or ended before 0.4.0"
         raise ServiceError(words, "invalid")
 
-    def retry(self) -> bool:
+    def retry(self, *, anew: bool = False, force: bool = False) -> bool:
         """Run a failed or cancelled job again, with all its retries.
 
         Returns False for any other job, so asking twice runs it once. Raises `ServiceError` if its arguments
         are not kept, or an unfinished job has its key.
+
+        A job with steps goes on at those that have failed or were cancelled. An error stays recorded if the
+        job has read it and then started another step, unless the job has failed with that error.
+
+        Args:
+            anew: whether all steps are dropped, and run again with new ids.
+            force: whether a step with `idempotent=False` may run again. Without it, that is a `ServiceError`.
         """
-        return self._changed(change(self._owner(), "retry", self.id, {}))
+        # An earlier scheduler refuses the arguments that it does not know, unless they are None.
+        rules = {"anew": anew or None, "force": force or None}
+        return self._changed(change(self._owner(), "retry", self.id, rules))
 
     def run_now(self) -> bool:
-        """End the wait for a delay, a retry or a snooze. Returns False if the job has no such wait."""
+        """End the wait for a delay, a retry, a snooze or a sleep. Returns False if the job has none."""
         return self._changed(change(self._owner(), "run_now", self.id, {}))
 
     def delete(self) -> None:
@@ -198,16 +233,22 @@ class Job(Handle, Generic[T]):
             raise ServiceError(f"the job {self.id} stays as it is: {why}", "invalid")
         return changes.changed > 0
 
-    def _read(self, part: int, size: int) -> Steps[bytearray]:
-        """An outcome that does not fit into one reply is read in pieces."""
-        data = bytearray()
-        while len(data) < size:
-            call = yield from answered(
-                self._calls(), "read", self.id, b"", {"part": part, "offset": len(data)}
-            )
-            self._found(call.result())
-            data += records.decode_payloads(call.payloads)[0][1]
-        return data
+    def _steps(self) -> Steps[list[StepStatus]]:
+        found: list[StepStatus] = []
+        after = 0
+        while after is not None:
+            page = yield from self._about("steps", after=after)
+            for row in page["steps"]:
+                status = status_of(row)
+                function = None if row["sleep"] else status.function
+                times = status.enqueued, status.due, status.ended
+                found.append(
+                    StepStatus(
+                        row["name"], status.id, status.state, function, *times, status.attempt, status.error
+                    )
+                )
+            after = page["next"]
+        return found
 
     def _about(self, verb: str, **arguments: Any) -> Steps[Any]:
         return self._found((yield from request(self._calls(), verb, self.id, **arguments)))
@@ -225,19 +266,12 @@ class Job(Handle, Generic[T]):
         status = status_of(self._found(call.result()))
         if status.state == "cancelled":
             raise CancelledError(f"the job {self.id} was cancelled")
-        record = [data for _, data in records.decode_payloads(call.payloads)]
-        for part, size in enumerate(call.result().get("sizes", ())):
-            record.append(bytes((yield from self._read(part, size))))
+        record = yield from kept_record(self._calls(), self.id, call)
         if not record:
             words = f"the job {self.id} has {status.state}, but its outcome is not kept: {status.error}"
             raise ServiceError(words, "limit")
-        # Arrays are views of the attachments, and must be writable.
-        raw = outcomes.RawOutcome(record[0], [memoryview(bytearray(data)) for data in record[1:]])
         value: T
-        value, error = outcomes.result_of(*outcomes.decode(raw), status.task or "", None)
-        if isinstance(error, (SystemExit, KeyboardInterrupt)):
-            # These would end the event loop of every server that asks.
-            raise RuntimeError(f"the job {self.id} raised {error!r}") from error
+        value, error = outcome_of(record, status.task or "", f"the job {self.id}")
         if error is not None:
             raise error
         return value

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from .._protocol import service_records as records
 from .._tasks.owner import Owner
+from .._values import outcomes
 from ..errors import UnknownJob
 from .call import Call
 from .calls import Calls
@@ -50,6 +51,33 @@ def unknown(job_id: str) -> UnknownJob:
         f"there is no job {job_id!r}: the id is wrong, or it has ended longer ago than its `keep`, or it was "
         "deleted or dropped for lack of room, or the cluster has restarted without durable state"
     )
+
+
+def kept_record(calls: Calls, job_id: str, reply: Call[Any]) -> Steps[list[bytes]]:
+    """The outcome in the reply about a job or a step. One that does not fit there is read in pieces."""
+    record = [data for _, data in records.decode_payloads(reply.payloads)]
+    for part, size in enumerate(reply.result().get("sizes", ())):
+        data = bytearray()
+        while len(data) < size:
+            call = yield from answered(calls, "read", job_id, b"", {"part": part, "offset": len(data)})
+            if call.result() is None:
+                raise unknown(job_id)
+            data += records.decode_payloads(call.payloads)[0][1]
+        record.append(bytes(data))
+    return record
+
+
+def outcome_of(record: list[bytes], task_id: str, title: str) -> tuple[Any, BaseException | None]:
+    """The value and the error in a `kept_record`. `title` names the job or the step."""
+    # Arrays are views of the attachments, and must be writable.
+    raw = outcomes.RawOutcome(record[0], [memoryview(bytearray(data)) for data in record[1:]])
+    value, error = outcomes.result_of(*outcomes.decode(raw), task_id, None)
+    if not isinstance(error, (SystemExit, KeyboardInterrupt)):
+        return value, error
+    # These would end the event loop of every server that asks.
+    made = RuntimeError(f"{title} raised {error!r}")
+    made.__cause__ = error
+    return None, made
 
 
 def change(

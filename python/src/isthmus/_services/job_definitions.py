@@ -49,7 +49,7 @@ def definition_of(
     code, code_digest = (b"", b"") if with_code is None else _code(calls.engine, with_code, len(payload))
     # The definition runs with the Python of the client that has sent it.
     name = blake2b(packed(about) + code_digest + bytes(sys.version_info[:2]), digest_size=16).hexdigest()
-    if module := _module_of(function):
+    if module := module_of(function):
         name += f"@{module}"
 
     def define() -> Steps[object]:
@@ -62,10 +62,10 @@ def definition_of(
 def path_of(function: Callable[..., Any]) -> str:
     """The name under which the scheduler lists its jobs, such as "shop:invoice"."""
     name = function.name if isinstance(function, SwiftFunction) else jobs.name_of(function)
-    return f"{module}:{name}" if (module := _module_of(function)) else name
+    return f"{module}:{name}" if (module := module_of(function)) else name
 
 
-def _module_of(function: object) -> str:
+def module_of(function: object) -> str:
     """Commands and Swift functions have the prefixes that the Swift client gives them."""
     if isinstance(function, SwiftFunction):
         return "command" if isinstance(function, Command) else "swift"

@@ -87,13 +87,15 @@ class JobSelection:
             if (before := page["next"]) is None or len(found) == limit:
                 return found
 
-    def retry(self, *, force: bool = False) -> JobChanges:
+    def retry(self, *, force: bool = False, anew: bool = False) -> JobChanges:
         """Run the failed jobs again, with all their retries.
 
         Cancelled jobs are included only if the selection names that state. Jobs with `idempotent=False` that
-        have begun are skipped, unless `force` is true.
+        have begun are skipped, unless `force` is true. So are jobs that would run such a step again. For
+        steps and `anew`, see `Job.retry`.
         """
-        return run(change(self._client, "retry", None, {**self._filter, "force": force}))
+        rules = {"force": force, "anew": anew or None}
+        return run(change(self._client, "retry", None, {**self._filter, **rules}))
 
     def run_now(self) -> JobChanges:
         """Make the jobs due that wait for a delay, a retry or the end of a snooze.

@@ -48,6 +48,7 @@ def describe(
     *,
     unfinished_max: int | None = None,
     with_code: bool = True,
+    bytes_max: int = limits.MESSAGE_BYTES_MAX,
 ) -> tuple[dict[str, object], bytes]:
     """The arguments and the payloads of a call that defines a job. `asked` is the user's method."""
     function, options = resolved(engine, function, options_of(task_options, asked))
@@ -81,7 +82,7 @@ def describe(
     options.warn_if_never_retried()
     options = _sharing(function, options, unfinished_max)
     size = sum(map(len, parts))
-    if size > limits.MESSAGE_BYTES_MAX:
+    if size > bytes_max:
         raise LimitExceeded(
             f"the function and its arguments take {size} bytes, more than message_bytes_max "
             f"({limits.MESSAGE_BYTES_MAX} bytes). Nothing was sent. Let it read the data from a file",

@@ -1,0 +1,82 @@
+"""Hashes the function and the arguments of a step, so that a later attempt can tell whether they are equal.
+
+The hashes are stored. If they changed, the unfinished jobs of an earlier release would fail.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import types
+from collections.abc import Callable
+from typing import Any
+
+from isthmus_bridge.tasks.cached import bytecode
+from isthmus_bridge.tasks.cached.values import LEAVES, Hasher, Parts, UnhashableError, encoded, unnamed
+
+from ..._tasks.task import TaskFunction
+from ...options import SwiftFunction
+from . import limits
+
+#: The name of such a function says all about it, unless it is local.
+_NAMED = (types.FunctionType, SwiftFunction)
+
+
+class _CallHasher(Hasher):
+    """Equal values have equal hashes, and a function is known by its name, so that its code may change."""
+
+    def __init__(self, *, notes_repeats: bool) -> None:
+        super().__init__()
+        self._notes_repeats = notes_repeats
+        self._objects = 0
+
+    def _is_seen(self, value: Any) -> bool:
+        if self._notes_repeats:
+            return super()._is_seen(value)
+        self._objects += 1
+        if self._objects > limits.EXPANDED_OBJECTS_MAX:
+            raise UnhashableError("it has too many objects")
+        return False
+
+    def _contents(self, value: Any, kind: type) -> Parts | None:
+        if isinstance(value, TaskFunction):
+            return unnamed((vars(value)["__wrapped__"],))
+        if kind is not dict:
+            return super()._contents(value, kind)
+        # A dict that was filled from a set has another order in each process.
+        keys = self._sorted(value)
+        return super()._contents({key: value[key] for key in keys}, kind)
+
+    def _definition(self, value: Any) -> Parts | None:
+        super()._definition(value)
+        if not isinstance(value, types.FunctionType) or "<" not in value.__qualname__:
+            return None
+        # A lambda has no name, so only its code tells it from another one.
+        if value.__name__ == "<lambda>":
+            self.write(bytecode.read(value.__code__).digest)
+        captured = dict(zip(value.__code__.co_freevars, map(_content, value.__closure__ or ()), strict=True))
+        return unnamed((captured, value.__defaults__, value.__kwdefaults__))
+
+
+def _content(cell: types.CellType) -> object:
+    try:
+        return cell.cell_contents
+    except ValueError:
+        return None
+
+
+def fingerprint(
+    path: str, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], encoding: bytes
+) -> bytes:
+    """The hash of a call. `path` names the function, and `encoding` is the call as it is sent."""
+    is_named = type(function) in _NAMED and "<" not in path
+    if is_named and not kwargs and LEAVES.issuperset(map(type, args)):
+        return hashlib.sha256(encoded((path, args))).digest()[:16]
+    for notes_repeats in (False, True):
+        hasher = _CallHasher(notes_repeats=notes_repeats)
+        try:
+            hasher.add(unnamed((path, None if is_named else function, args, kwargs)))
+        except UnhashableError:
+            continue
+        return hasher.digest()[:16]
+    # Equal values may then be taken for different ones, which is an error, but never the other way round.
+    return hashlib.sha256(encoding).digest()[:16]

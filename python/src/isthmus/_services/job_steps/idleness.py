@@ -1,0 +1,51 @@
+"""Says whether anything but the end of a step could let a job go on.
+
+A job gives up its process only if nothing could. Otherwise its other work would stand still for as long as it
+waits, a timeout around the wait would never end, and a thread that it leaves behind could start a step in the
+next job of the process.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+import weakref
+from collections.abc import Collection
+from typing import Any, Final
+
+from isthmus_bridge.runtime import guests
+
+#: The timers with which waits for steps look whether they have lasted long enough.
+own_timers: Final[weakref.WeakValueDictionary[int, Any]] = weakref.WeakValueDictionary()
+
+
+def is_thread_of_job() -> bool:
+    """Whether an exception in this thread reaches the function of the job."""
+    thread, guest = threading.current_thread(), guests.running()
+    if guest is None or guests.host.is_serial:
+        return thread is threading.main_thread()
+    return thread is threading.main_thread() or thread.name == "isthmus task"
+
+
+def has_busy_threads(users: Collection[threading.Thread]) -> bool:
+    """Whether another thread is at work. A daemon counts only if it is among the `users` of steps."""
+    own = threading.current_thread(), threading.main_thread()
+    others = [one for one in threading.enumerate() if one not in own and (not one.daemon or one in users)]
+    frames = sys._current_frames() if others else {}
+    for thread in others:
+        frame = frames.get(thread.ident or 0)
+        # Earlier tasks leave the idle threads of pools behind.
+        place = frame and (frame.f_globals.get("__name__"), frame.f_code.co_name)
+        if place != ("concurrent.futures.thread", "_worker"):
+            return True
+    return False
+
+
+def is_loop_busy(loop: Any) -> bool:
+    """Whether an event loop waits for a timer or a socket. asyncio has no public way to ask."""
+    inner = getattr(loop, "__dict__", {})
+    if "_scheduled" not in inner or "_selector" not in inner:
+        return True
+    has_timers = any(not one.cancelled() and id(one) not in own_timers for one in inner["_scheduled"])
+    # Each loop has one socket with which other threads wake it.
+    return has_timers or len(inner["_selector"].get_map()) > 1
