@@ -60,7 +60,8 @@ def running(what: str) -> JobAttempt:
         with _opening:
             if attempt not in _running:
                 # The job may have entered a client of another cluster.
-                _running[attempt] = JobAttempt(attempt, calls_of(current.client_of_task[0](), SERVICE))
+                client = next(own for make in current.client_of_task if (own := make()) is not None)
+                _running[attempt] = JobAttempt(attempt, calls_of(client, SERVICE))
                 task_end.add(attempt, _running[attempt].end)
             found = _running[attempt]
     return found

@@ -1,0 +1,169 @@
+"""Jobs with steps. Each notes in the file `log` of a folder what has run."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+
+import cluster_tasks as tasks
+
+import isthmus
+from isthmus import sleep, step, swift
+
+DAY = timedelta(days=1)
+
+
+def note(folder, word, value=None):
+    """Wait while the file `hold-WORD` exists, and fail if `fail-WORD` does."""
+    tasks.append(folder / "log", word)
+    while (folder / f"hold-{word}").exists():
+        time.sleep(0.01)
+    if (folder / f"fail-{word}").exists():
+        raise ConnectionError(f"{word} is down")
+    return value
+
+
+def other_note(folder, word, value=None):
+    return note(folder, word, value)
+
+
+def charge(folder):
+    tasks.append(folder / "ids", isthmus.step_id())
+    return note(folder, "charge", "receipt")
+
+
+def order(folder, cooling=DAY, **options):
+    (folder / "pid").write_text(str(os.getpid()))
+    receipt = step("charge", charge, folder, **options).result()
+    label = step("route", swift("total"), [2, 3])
+    sleep("cool off", cooling)
+    return step("ship", note, folder, "ship", [receipt, {"label": label}]).result()
+
+
+def crashing(folder, times):
+    """It dies after each of its first steps."""
+    for number in range(times):
+        step(f"s{number}", note, folder, f"s{number}").result()
+        if not (folder / str(number)).exists():
+            (folder / str(number)).touch()
+            os.kill(os.getpid(), signal.SIGKILL)
+    return "done"
+
+
+def with_fallback(folder):
+    try:
+        card = step("first", note, folder, "first", "first").result()
+    except ConnectionError:
+        card = step("second", note, folder, "second", "second").result()
+    try:
+        return card, step("ship", note, folder, "ship", "shipped").result()
+    except ConnectionError:
+        step("tell", note, folder, "tell").result()
+        raise
+
+
+def unread(folder):
+    for word in "ab":
+        step(word, note, folder, word)
+    return "returned"
+
+
+def changing(folder, how):
+    """Its first step is another one once the file `changed` exists. It hides all errors."""
+    is_changed = (folder / "changed").exists()
+    try:
+        if how == "twice":
+            step("pay", note, folder, "pay").result()
+            step("pay", note, folder, "pay").result()
+        elif how == "function":
+            step("pay", other_note if is_changed else note, folder, "pay").result()
+        elif how == "arguments":
+            step("pay", note, folder, "pay", {"amount": {1, 2 + is_changed}}).result()
+        elif how == "captured":
+            step("pay", lambda: note(folder, "pay", is_changed)).result()
+        elif is_changed:
+            sleep("pay", 0)
+        else:
+            step("pay", note, folder, "pay").result()
+    except isthmus.StepMismatch:
+        if how == "function":
+            raise
+        try:
+            step("other card", note, folder, "other").result()
+        except isthmus.StepMismatch:
+            return "wrong"
+    (folder / "changed").touch()
+    raise isthmus.Snooze(0)
+
+
+def with_sets(folder):
+    """Its process differs in each attempt, and so does the order of its set."""
+    words = {f"word {number}" for number in range(50)}
+    row = [1.5]
+    rows = [row, row if (folder / "0").exists() else [1.5]]
+    step("words", note, folder, "words", [words, dict.fromkeys(words), rows]).result()
+    return crashing(folder, 1)
+
+
+def swallowing(folder):
+    try:
+        try:
+            value = step("slow", note, folder, "slow", "right").result()
+        except Exception:
+            value = "caught"
+        finally:
+            step("tidy", note, folder, "tidy").result()
+    except BaseException:
+        value = "swallowed"
+    return value
+
+
+def in_threads(folder):
+    def later():
+        tasks.wait_for_file(folder / "go")
+        return step("late", note, folder, "late", 1).result()
+
+    with ThreadPoolExecutor() as pool:
+        late = pool.submit(later)
+        threading.Timer(2.5, (folder / "waited").touch).start()
+        sleep("long", DAY)
+        return late.result()
+
+
+async def gathering(folder):
+    async def chain():
+        return sum([await step(f"c{number}", note, folder, f"c{number}", number) for number in range(3)])
+
+    return await asyncio.gather(isthmus.sleep_async("long", DAY), chain(), return_exceptions=True)
+
+
+async def with_timeout(folder):
+    try:
+        return await asyncio.wait_for(step("slow", note, folder, "slow").result_async(), 1.5)
+    except asyncio.TimeoutError:
+        (folder / "hold-slow").unlink()
+        return "late"
+
+
+def large(folder, size):
+    made = step("make", os.urandom, size)
+    digest = step("digest", tasks.digest, made).result()
+    crashing(folder, 1)
+    return len(made.result()), digest == tasks.digest(made.result())
+
+
+def chain(count, function=abs, **options):
+    return sum(step(f"s{number}", function, number, **options).result() for number in range(count))
+
+
+def one(function, *args, **options):
+    return step("only", function, *args, **options).result()
+
+
+def ids(folder):
+    return isthmus.step_id("charge"), step("charge", charge, folder).result()
