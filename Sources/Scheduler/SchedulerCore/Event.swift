@@ -48,6 +48,9 @@ package enum Event: Sendable, BitwiseCopyable {
     case loadFailed(TaskHandle, on: WorkerHandle)
     /// See `SingleAttempts.swift`. It is not stored, so a restored session needs it before its tasks.
     case repeatsForbidden(SessionHandle)
+    /// Nobody asks whether the tasks of this session have run. So one that was cancelled unless it has begun
+    /// also ends if only a lost worker or scheduler could tell. It is not stored either.
+    case doubtsIgnored(SessionHandle)
     /// The session shares the slots with others as one of so many that act for the same client.
     case shareSplit(SessionHandle, among: UInt32)
     /// All records up to this number of `Action.record` are in the store.

@@ -127,6 +127,7 @@ package struct Scheduler: ~Copyable {
         case .loadFailed(let task, let worker):
             if isLive(task) { avoid(worker, for: task.row, from: now) }
         case .repeatsForbidden(let session): sessions[session.row].forbidsRepeats = true
+        case .doubtsIgnored(let session): sessions[session.row].ignoresDoubts = true
         case .shareSplit(let session, let count): queues.shares.split(session.row, among: Int(count))
         case .recorded(let number):
             recorded(upTo: number, now: now, into: &actions)

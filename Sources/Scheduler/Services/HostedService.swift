@@ -29,6 +29,8 @@ package protocol HostedService: AnyObject {
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure)
     /// Whether the reply in a receipt is still true. If it is not, the repeated call is taken as a new one.
     func stands(_ reply: NeutralValue, to verb: String) -> Bool
+    /// Whether the answer to this verb waits for the tasks that are recalled; see `Recalls.swift`.
+    func recallsTasks(_ verb: String) -> Bool
     /// A call that was kept has more credit, or is no longer open.
     func changed(_ call: Call, _ host: ServiceHost)
     /// Throws if the change does not fit the state, which only a damaged store can cause.
@@ -54,6 +56,7 @@ extension HostedService {
     package var jobs: [Job] { [] }
     package var wakeUp: Microseconds { .max }
     package func stands(_ reply: NeutralValue, to verb: String) -> Bool { true }
+    package func recallsTasks(_ verb: String) -> Bool { false }
     package func leads(_ host: ServiceHost) {}
     package func ownerLeft(_ owner: Owner, _ host: ServiceHost) {}
     package func taskEnded(_ task: TaskID, _ end: TaskEnd, _ host: ServiceHost) {}

@@ -27,7 +27,15 @@ extension ServiceHost {
             throw WireError("the request \(record.request) follows the request \(caller.latest)")
         }
         caller.note(record)
-        if caller.kind == .durableClient, let value = receipts.reply(to: record.request, of: session),
+        // `serve` refuses a call of an unknown service.
+        guard (try? service(record.service))?.recallsTasks(record.verb) == true else {
+            return serve(record, of: caller)
+        }
+        holdingReplies(to: caller) { serve(record, of: caller) }
+    }
+
+    private func serve(_ record: ServiceCall, of caller: Caller) {
+        if caller.kind == .durableClient, let value = receipts.reply(to: record.request, of: caller.session),
             (try? service(record.service))?.stands(value, to: record.verb) != false
         {
             return hold(.reply(ServiceReply(request: record.request, value: value), to: caller))
@@ -154,6 +162,7 @@ extension ServiceHost {
 
     package func taskEnded(_ task: TaskID, _ end: TaskEnd) {
         for service in services { service.taskEnded(task, end, self) }
+        endRecall(of: task)
         hold(.release(task))
     }
 
@@ -183,9 +192,10 @@ extension ServiceHost {
 
     package func decide() {
         for service in services { service.decide(self) }
+        releaseReplies()
     }
 
-    package var wakeUp: Microseconds { services.reduce(.max) { min($0, $1.wakeUp) } }
+    package var wakeUp: Microseconds { services.reduce(heldRepliesDue) { min($0, $1.wakeUp) } }
 
     package var jobs: [Job] { services.flatMap(\.jobs) }
 

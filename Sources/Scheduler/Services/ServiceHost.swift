@@ -57,6 +57,9 @@ package final class ServiceHost {
     package private(set) var written: UInt64 = 0
     package var stored: UInt64 = 0
     private var effects: Deque<(after: UInt64, effect: ServiceEffect)> = []
+    /// See `Recalls.swift`.
+    var recalled: Set<TaskID> = []
+    var held: [HeldReplies] = []
     private var warnings: [String: Microseconds] = [:]
 
     package init(
@@ -218,7 +221,14 @@ package final class ServiceHost {
 
     // MARK: Effects
 
-    func hold(_ effect: ServiceEffect) { effects.append((written, effect)) }
+    func hold(_ effect: ServiceEffect) {
+        if !held.isEmpty, case .reply(let reply, let caller) = effect,
+            let index = held.firstIndex(where: { $0.caller === caller })
+        {
+            return held[index].replies.append(reply)
+        }
+        effects.append((written, effect))
+    }
 
     package var hasEffects: Bool { effects.first.map { $0.after <= stored } ?? false }
 

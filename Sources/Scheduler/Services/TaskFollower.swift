@@ -83,6 +83,7 @@ extension ServiceHost {
 
     package func attemptStarted(_ attempt: AttemptID) {
         follower(of: attempt.task)?.attemptStarted(attempt, self)
+        if attempt.number > 0 || !awaitsWorkers { endRecall(of: attempt.task) }
     }
 
     /// The outcome is only made if a service wants it.
@@ -92,7 +93,10 @@ extension ServiceHost {
         }
     }
 
-    package func taskIsMissing(_ task: TaskID) { follower(of: task)?.taskIsMissing(task, self) }
+    package func taskIsMissing(_ task: TaskID) {
+        follower(of: task)?.taskIsMissing(task, self)
+        endRecall(of: task)
+    }
 
     package func follow(restored task: TaskID) { hold(.follow(task)) }
 

@@ -185,30 +185,6 @@ def test_ticks_that_have_piled_up_do_not_run_after_the_schedule_stops(shared, cl
     client.unschedule(how)
 
 
-@pytest.mark.parametrize("worker", ["returns", "dies too"])
-def test_no_piled_tick_runs_in_silence_after_a_crash_just_after_unschedule(cluster, tmp_path, worker):
-    start(cluster)
-    cluster.worker(name="first", slots=2)
-    client = cluster.client()
-    log = tmp_path / "log"
-    blockers = occupy(client, tmp_path / "gate")
-    schedule = client.schedule("piled", 0.02, tasks.append, log, "tick")
-    eventually(lambda: schedule.status().running >= 20, "the ticks pile up")
-    assert client.unschedule("piled")
-    cluster.kill("scheduler")
-    if worker == "dies too":
-        cluster.kill("first")
-    start(cluster)
-    if worker == "dies too":
-        cluster.worker(name="second", slots=2)
-    (tmp_path / "gate").touch()
-    isthmus.wait(blockers)
-    assert client.enqueue(abs, -1, priority=-10).result(SECONDS) == 1
-    # Only the few that the worker has prefetched can escape.
-    assert len(lines(log)) < 10
-    assert not lines(log) or "piled was removed or paused, but" in cluster.log("scheduler")
-
-
 def test_a_job_that_kills_a_shared_executor_fails_alone(client, tmp_path):
     def work(number):
         tasks.append(tmp_path / "log", str(number))

@@ -120,6 +120,8 @@ final class EnqueuedJob: Waiting {
 
     var wait: Wait
     var isCancelled = false
+    /// Whether its task was cancelled unless it has begun, by a request for many jobs.
+    var isUnwanted = false
     /// Whether its function may have been called since it was enqueued or retried.
     var hasBegun = false
     /// The state in which `JobAccounts` has counted it.
@@ -132,8 +134,6 @@ final class EnqueuedJob: Waiting {
 
     /// Whether the starter has seen that its time has come.
     var isDue = false
-    /// Whether its task was cancelled unless it has begun, by a request for many jobs.
-    var isUnwanted = false
     /// Whether it waits for a duration and not for a time, and how far the clock was set back meanwhile.
     var hasDelay = false
     var clockSteps: Microseconds = 0

@@ -62,6 +62,8 @@ enum JobStep {
     case recall(isOutdated: Bool = false, nextDue: Microseconds? = nil)
     /// Its task is being stopped.
     case cancel
+    /// It is cancelled if its task ends without a start.
+    case cancelUnlessBegun
     case update(definition: String)
     /// The time counts only if an attempt with the old arguments runs.
     case replace(definition: String, arguments: EncodedValue, due: Microseconds)

@@ -150,7 +150,7 @@ extension Jobs {
     private func cancelAmongMany(_ job: EnqueuedJob, evenIfBegun: Bool, _ host: ServiceHost) -> Verdict {
         guard job.end == nil, !job.isCancelled else { return .passed }
         guard evenIfBegun || !job.hasBegun else { return .skipped(why: "it has begun") }
-        job.isUnwanted = true
+        if !evenIfBegun, job.run != nil { record(.cancelUnlessBegun, of: job, host) }
         cancel(job, evenIfBegun: evenIfBegun, host)
         return .changed
     }

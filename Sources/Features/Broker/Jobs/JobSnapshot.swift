@@ -46,6 +46,7 @@ extension EnqueuedJob {
         if let run, run.isRecalled { write(.recall(isOutdated: run.isOutdated, nextDue: run.nextDue)) }
         if progress.done >= 0 { write(.progress(progress)) }
         if isCancelled { write(.cancel) }
+        if isUnwanted { write(.cancelUnlessBegun) }
         guard let end else { return }
         write(
             .end(

@@ -190,6 +190,7 @@ final class JobState {
             job.changeRun { $0.hasStarted = attempt > 0 }
             job.wait = .notAtAll
             job.error = ""
+            job.isUnwanted = false
             begin(job, at: time)
         case .begin(let time): begin(job, at: time)
         case .progress(let progress): job.progress = progress
@@ -215,6 +216,7 @@ final class JobState {
                 run.nextDue = nextDue
             }
         case .cancel: job.isCancelled = true
+        case .cancelUnlessBegun: job.isUnwanted = true
         case .update(let name):
             guard let definition = definitions[name] else { return false }
             move(job, to: definition)
@@ -353,7 +355,7 @@ extension JobStep {
         case .update: true
         case .keep, .retry: hasEnded
         case .run, .start, .begin, .progress, .error, .wait, .requeue, .recall, .cancel, .replace, .end,
-            .past:
+            .past, .cancelUnlessBegun:
             !hasEnded
         }
     }

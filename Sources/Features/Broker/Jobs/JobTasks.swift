@@ -12,7 +12,7 @@ extension Jobs {
         for (task, job) in state.tasks.sorted(by: { $0.value.number < $1.value.number }) {
             starter.sessions.restore(task)
             host.follow(restored: task)
-            if job.isCancelled || job.run?.isRecalled == true { cancelTask(of: job, host) }
+            if job.isCancelled || job.isUnwanted || job.run?.isRecalled == true { cancelTask(of: job, host) }
         }
     }
 
@@ -48,7 +48,6 @@ extension Jobs {
         noteInterruption(of: job, host)
         if let correction = job.rate?.correction(at: host.now) { record(correction, host) }
         record(.start(attempt: attempt, at: host.now), of: job, host)
-        job.isUnwanted = false
         if job.isCancelled { cancelTask(of: job, host) }
         answerWaiting(for: job, host)
         guard let definition = job.definition, definition.trouble != nil else { return }
@@ -65,7 +64,8 @@ extension Jobs {
 
     func cancelTask(of job: EnqueuedJob, _ host: ServiceHost) {
         guard let task = job.task else { return }
-        host.cancel(task: task, job.isCancelled && job.hasBegun ? .evenIfRunning : .unlessBegun)
+        let scope: CancelScope = job.isCancelled && job.hasBegun ? .evenIfRunning : .unlessBegun
+        if job.isRunning { host.cancel(task: task, scope) } else { host.recall(task: task, scope) }
     }
 
     // MARK: Ends

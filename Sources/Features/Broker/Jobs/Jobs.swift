@@ -103,6 +103,11 @@ final class Jobs: TaskFollower {
         }
     }
 
+    func recallsTasks(_ verb: String) -> Bool {
+        [Verb.cancel.rawValue, Verb.pause.rawValue, JobAction.cancel.rawValue, JobAction.update.rawValue]
+            .contains(verb)
+    }
+
     private func answer(_ call: Call, about job: EnqueuedJob, values: [EncodedValue], _ host: ServiceHost)
         throws(ServiceFailure)
     {

@@ -2,8 +2,8 @@
 //
 // A job has the version of the release that wrote it. Version 2 adds how long it is kept after a failure, its
 // client and its module. Version 3 adds the hold of its key and its limit, and with it come the kinds `wait`,
-// `begin`, `recall`, `replace`, `hold` and `unhold`. Earlier versions have also stored the sessions of each
-// definition, which are not needed.
+// `begin`, `recall`, `unwanted`, `replace`, `hold` and `unhold`. Earlier versions have also stored the sessions
+// of each definition, which are not needed.
 
 import Services
 import TaskModel
@@ -106,6 +106,7 @@ extension JobStep {
         case .requeue: Change("return", id)
         case .recall(let isOutdated, let due): Change("recall", id, [isOutdated ? 1 : 0, due ?? -1])
         case .cancel: Change("cancel", id)
+        case .cancelUnlessBegun: Change("unwanted", id)
         case .update(let definition): Change("update", id, texts: [definition])
         case .replace(let definition, let arguments, let due):
             Change("replace", id, [due], texts: [definition], values: [arguments])
@@ -141,6 +142,7 @@ extension JobStep {
         case "recall":
             self = .recall(isOutdated: try reader.number() != 0, nextDue: try reader.optionalNumber())
         case "cancel": self = .cancel
+        case "unwanted": self = .cancelUnlessBegun
         case "update": self = .update(definition: try reader.text())
         case "replace":
             self = .replace(

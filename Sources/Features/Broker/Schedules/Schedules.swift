@@ -58,6 +58,8 @@ final class Schedules: HostedService {
         }
     }
 
+    func recallsTasks(_ verb: String) -> Bool { verb == "remove" || verb == "pause" }
+
     func changed(_ call: Call, _ host: ServiceHost) {}
 
     /// The ticks of a pause are skipped. Answers whether anything has changed.
@@ -73,17 +75,13 @@ final class Schedules: HostedService {
     }
 
     /// Cancels the ticks that have not begun, if the schedule is removed or was paused after them.
-    /// - Returns: how many ticks it has asked to cancel.
-    @discardableResult private func dropTicks(of name: String, _ host: ServiceHost) -> Int {
-        guard let last = schedules[name] == nil ? Microseconds.max : paused[name] else { return 0 }
-        var count = 0
+    private func dropTicks(of name: String, _ host: ServiceHost) {
+        guard let last = schedules[name] == nil ? Microseconds.max : paused[name] else { return }
         for job in table.all where names[job.session] == name {
             for run in job.orderedRuns.reversed() where run.subject <= last {
-                host.cancel(task: TaskID(session: job.session, sequence: run.sequence), .unlessBegun)
-                count += 1
+                host.recall(task: TaskID(session: job.session, sequence: run.sequence))
             }
         }
-        return count
     }
 
     /// A further tick, which does not move the others. Answers with the id of its task.
@@ -147,13 +145,8 @@ final class Schedules: HostedService {
 
     func leads(_ host: ServiceHost) {
         for job in table.all { run(job.orderedRuns.map(\.sequence), of: job, host) }
-        // The last leader may have answered the request, and ended before its workers had heard of it.
-        for name in running.keys.sorted() where dropTicks(of: name, host) > 0 {
-            host.warn(
-                "ticks of \(name)",
-                "the schedule \(name) was removed or paused, but some of its ticks were unfinished when the "
-                    + "last scheduler ended; those that a worker had already received may still run")
-        }
+        // The last leader may have stored the request, and ended before its workers had heard of it.
+        for name in running.keys.sorted() { dropTicks(of: name, host) }
         for (name, schedule) in schedules.sorted(by: { $0.key < $1.key }) {
             if let pause = schedule.pause { host.warn("zone of \(name)", "the schedule \(name): \(pause)") }
             let (planned, plannedAt) = (schedule.progress.next, schedule.progress.plannedAt)

@@ -36,7 +36,8 @@ enum SchedulerEventName: UInt8, CaseIterable {
         case .backend(.preferred): self = .backendPreferred
         case .attemptsUnknown: self = .attemptsUnknown
         case .taskMayHaveRun, .suspendRequested, .suspensionAbandoned, .backend(.onDemand): return nil
-        case .debuggerEntered, .debuggerLeft, .attemptsUsed, .loadFailed, .repeatsForbidden, .shareSplit:
+        case .debuggerEntered, .debuggerLeft, .attemptsUsed, .loadFailed, .repeatsForbidden, .shareSplit,
+            .doubtsIgnored:
             return nil
         case .value, .upload, .taskAttached, .sessionKnown, .executorsOutdated, .pause, .gate, .direct:
             return nil

@@ -78,7 +78,7 @@ extension Scheduler {
             occupy(task, holding)
         }
         if survivor.devices != 0 { takeDevices(survivor.devices, for: task, of: worker) }
-        if mayHaveBegun(task) { refuseCancellation(of: task, into: &actions) }
+        if mayHaveBegun(task) { refuseCancellation(of: task, inDoubt: true, into: &actions) }
         if tasks[task].flags.contains(.cancelledUnlessStarted) { retract(task, from: worker, into: &actions) }
         if takeover.endWait(BlockedAttempt(task: survivor.task, attempt: survivor.attempt)) {
             let (holder, attempt) = waiter(survivor.task, survivor.attempt)

@@ -31,6 +31,8 @@ struct SessionRecord {
     var isNested = false
     /// See `SingleAttempts.swift`.
     var forbidsRepeats = false
+    /// See `Event.doubtsIgnored`.
+    var ignoresDoubts = false
     /// Whether the session is in the list of those that are due to get an `accept`.
     fileprivate var isDirty = false
     var firstTask = TaskRow.none

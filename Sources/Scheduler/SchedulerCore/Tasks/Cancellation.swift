@@ -85,7 +85,8 @@ extension Scheduler {
     }
 
     /// The function may have been called, and the task may go on.
-    @inline(never) mutating func noteRun(of task: TaskRow, into actions: inout [Action]) {
+    @inline(never) mutating func noteRun(of task: TaskRow, isLost: Bool = false, into actions: inout [Action])
+    {
         let row = tasks[task]
         guard isOpen(task), !row.isInternal, row.phase.ending == nil else { return }
         tasks[task].mayHaveRun = true
@@ -93,10 +94,11 @@ extension Scheduler {
         if !row.mayHaveRun, row.flags.contains(.idempotent) {
             keep(.mayHaveRun(sessions[row.session].id, first: row.sequence, count: 1), .mark, into: &actions)
         }
-        refuseCancellation(of: task, into: &actions)
+        refuseCancellation(of: task, inDoubt: isLost, into: &actions)
     }
 
-    mutating func refuseCancellation(of task: TaskRow, into actions: inout [Action]) {
+    mutating func refuseCancellation(of task: TaskRow, inDoubt: Bool, into actions: inout [Action]) {
+        if inDoubt, sessions[tasks[task].session].ignoresDoubts { return }
         guard tasks[task].flags.remove(.cancelledUnlessStarted) != nil else { return }
         actions.append(.notifyStarted(tasks.handle(task)))
     }
@@ -115,7 +117,7 @@ extension Scheduler {
         for task in tasks(of: sessions.handle(session), first: first, count: count)
         where tasks[task.row].flags.contains(.idempotent) && tasks[task.row].phase.ending == nil {
             tasks[task.row].mayHaveRun = true
-            refuseCancellation(of: task.row, into: &actions)
+            refuseCancellation(of: task.row, inDoubt: true, into: &actions)
         }
     }
 }

@@ -193,7 +193,7 @@ extension Scheduler {
     mutating func lose(
         _ task: TaskRow, _ loss: Loss, with worker: WorkerHandle, now: Instant, into actions: inout [Action]
     ) {
-        noteRun(of: task, into: &actions)
+        noteRun(of: task, isLost: true, into: &actions)
         if shared.isHost(task) { return lose(host: task, now: now, into: &actions) }
         let row = tasks[task]
         if !row.flags.isDisjoint(with: .unwanted) {

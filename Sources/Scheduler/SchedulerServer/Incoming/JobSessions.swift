@@ -14,6 +14,11 @@ extension ClientPeer {
 
     /// Only their values are kept. Those of queues and schedules are dropped.
     var hasEnqueuedJobs: Bool { isJob && about.name == Job.titleOfEnqueued }
+
+    /// What the core has to know of a job's session before it gets its tasks.
+    var ruleOfJobs: Event? {
+        hasEnqueuedJobs ? .repeatsForbidden(handle) : isJob ? .doubtsIgnored(handle) : nil
+    }
 }
 
 extension Job {
@@ -133,7 +138,7 @@ final class JobSessions: Part {
             keyName: ClientPeer.keyNameOfJobs)
         let handle = tables.openSession(id)
         let client = ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: state.isDurable, now: now)
-        if client.hasEnqueuedJobs { absorb(.repeatsForbidden(handle)) }
+        if let rule = client.ruleOfJobs { absorb(rule) }
         observer?.accepted(id, client.link)
         peers.insert(client)
         return client

@@ -154,7 +154,7 @@ final class Restorer: Part {
         let hello = Hello(
             role: .client, session: session, fields: fields, keyName: keyName.isEmpty ? nil : keyName)
         let client = ClientPeer(hello, handle, nil, peers.absentLink, isDurable: true, now: opened)
-        if client.hasEnqueuedJobs { absorb(.repeatsForbidden(handle)) }
+        if let rule = client.ruleOfJobs { absorb(rule) }
         peers.insert(client)
         state.sessions.insert(session)
     }

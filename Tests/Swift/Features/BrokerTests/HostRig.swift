@@ -33,13 +33,23 @@ final class HostRig {
         }
     }
 
-    /// The reply to a call that does not wait.
+    /// The reply to a call that waits at most for recalled tasks, which no worker gives back.
     func call(
         _ service: String, _ verb: String, _ name: String, _ arguments: [String: NeutralValue] = [:],
         values: [EncodedValue] = []
     ) throws -> ServiceReply {
-        let reply = try begin(service, verb, name, arguments, values: values)()
-        return try #require(reply)
+        let reply = try begin(service, verb, name, arguments, values: values)
+        if reply() == nil {
+            let earlier = warnings
+            outwaitRecalls()
+            warnings = earlier
+        }
+        return try #require(reply())
+    }
+
+    func outwaitRecalls() {
+        host.instant = host.instant + Limits.recallWaitMax
+        turn()
     }
 
     /// Returns a function that has the reply, once there is one.
