@@ -59,6 +59,9 @@ package final class ServiceHost {
     private var effects: Deque<(after: UInt64, effect: ServiceEffect)> = []
     /// Those that do not wait for the store.
     private var promptEffects: Deque<ServiceEffect> = []
+    /// See `Recalls.swift`.
+    var recalled: Set<TaskID> = []
+    var held: [HeldReplies] = []
     private var warnings: [String: Microseconds] = [:]
 
     package init(
@@ -226,7 +229,14 @@ package final class ServiceHost {
 
     // MARK: Effects
 
-    func hold(_ effect: ServiceEffect) { effects.append((written, effect)) }
+    func hold(_ effect: ServiceEffect) {
+        if !held.isEmpty, case .reply(let reply, let caller) = effect,
+            let index = held.firstIndex(where: { $0.caller === caller })
+        {
+            return held[index].replies.append(reply)
+        }
+        effects.append((written, effect))
+    }
 
     package var hasEffects: Bool { !promptEffects.isEmpty || effects.first.map { $0.after <= stored } ?? false }
 
