@@ -238,7 +238,9 @@ package final class ServiceHost {
         effects.append((written, effect))
     }
 
-    package var hasEffects: Bool { !promptEffects.isEmpty || effects.first.map { $0.after <= stored } ?? false }
+    package var hasEffects: Bool {
+        !promptEffects.isEmpty || effects.first.map { $0.after <= stored } ?? false
+    }
 
     /// The next effect that need not wait any longer.
     package func nextEffect() -> ServiceEffect? {

@@ -223,8 +223,9 @@ final class EnqueuedJob: Waiting {
             "done": count(progress.done), "total": count(progress.total),
             "message": .string(progress.message),
             "error": text(why), "number": .int(number), "path": .string(path), "snoozes": .int(past.snoozes),
-            "limit": text(rules.limit), "idempotent": 
-            .bool(step?.request.isIdempotent ?? definition?.isIdempotent ?? true),
+            "limit": text(rules.limit),
+            "idempotent":
+                .bool(step?.request.isIdempotent ?? definition?.isIdempotent ?? true),
         ]
         return .map(fields.map { NeutralPair(.string($0), $1) } + more)
     }

@@ -59,7 +59,9 @@ extension Jobs {
         var more = [
             NeutralPair(.string("errors"), .array(errors)),
             NeutralPair(.string("has_arguments"), .bool(job.arguments != nil)),
-            NeutralPair(.string("expires"), (job.step?.job ?? job).end == nil ? .null : .int((job.step?.job ?? job).expiry)),
+            NeutralPair(
+                .string("expires"),
+                (job.step?.job ?? job).end == nil ? .null : .int((job.step?.job ?? job).expiry)),
             NeutralPair(.string("steps"), NeutralValue(job.steps?.byName.count ?? 0)),
         ]
         for (place, stream) in ["stdout", "stderr", "log", "traceback"].enumerated() {

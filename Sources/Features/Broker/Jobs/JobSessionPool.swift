@@ -138,7 +138,8 @@ final class JobSessionPool {
         changedClients.insert(session.client)
     }
 
-    private func session(for job: EnqueuedJob, of definition: JobDefinition, _ host: ServiceHost) -> Session? {
+    private func session(for job: EnqueuedJob, of definition: JobDefinition, _ host: ServiceHost) -> Session?
+    {
         let client = job.client
         let group = definition.group ?? group(of: definition, isOfSteps: job.step != nil)
         func least(of sessions: [Session]) -> Session? { sessions.min { $0.runs.count < $1.runs.count } }

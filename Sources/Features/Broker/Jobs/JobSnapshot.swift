@@ -65,7 +65,8 @@ extension EnqueuedJob {
         guard let end else { return }
         write(
             .end(
-                JobEvent.End(state: end.state, time: end.time, error: error, outcome: outcome, output: output))
+                JobEvent.End(state: end.state, time: end.time, error: error, outcome: outcome, output: output)
+            )
         )
         if let definition, let arguments { write(.keep(definition: definition.name, arguments: arguments)) }
     }

@@ -89,7 +89,8 @@ final class JobState {
             agenda.put(held, at: end)
         case .unhold(let key): free(key)
         case .add(let new): return add(new)
-        case .addStep(let new, let request, let id): return jobs[id].map { add(new, request, to: $0) } ?? false
+        case .addStep(let new, let request, let id):
+            return jobs[id].map { add(new, request, to: $0) } ?? false
         case .event(let id, let event):
             guard let job = jobs[id], event.fits(hasEnded: job.end != nil) else { return false }
             // The accounts of the job include its steps.
@@ -393,7 +394,9 @@ final class JobState {
             job.past = past
             // Its steps are its work, so no other job with its limit may begin meanwhile.
             places.take(job)
-            places.keepPlace(of: job) { set(job, toWait: end == nil ? .notAtAll : .delay, until: end ?? job.due) }
+            places.keepPlace(of: job) {
+                set(job, toWait: end == nil ? .notAtAll : .delay, until: end ?? job.due)
+            }
             steps.awaited = awaited
             if !awaited.isEmpty { job.leaveLine() }
         default: preconditionFailure("the event does not concern steps")

@@ -73,7 +73,9 @@ extension Jobs {
     func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost) {
         guard let job = state.tasks[task], let run = job.run else { return }
         // The retry of a cancelled job must not repeat a step that has done its work.
-        if job.step != nil, job.isCancelled, outcome.status == .value { return succeed(job, with: outcome, host) }
+        if job.step != nil, job.isCancelled, outcome.status == .value {
+            return succeed(job, with: outcome, host)
+        }
         if job.isCancelled || outcome.status == .cancelled && !run.isRecalled {
             return end(job, as: .cancelled, "", host)
         }
@@ -157,7 +159,9 @@ extension Jobs {
         // A step without its value is of no use to its job, and a retry has to run it again.
         let unkept: EnqueuedJob.State = job.step == nil ? .succeeded : .failed
         if growth <= Limits.serviceRowBytes || host.hasRoom(for: growth + failed) {
-            return end(job, as: outcome.record.isEmpty ? unkept : .succeeded, outcome.problem, keeping: outcome.record, host)
+            return end(
+                job, as: outcome.record.isEmpty ? unkept : .succeeded, outcome.problem,
+                keeping: outcome.record, host)
         }
         let why = "there was no room for its value; delete failed jobs, or raise --broker-memory"
         end(job, as: unkept, why, answering: outcome.record, host)

@@ -40,7 +40,10 @@ extension JobChange {
         case .addStep(let step, let request, let job):
             return Change(
                 "step", step.id,
-                [Self.stepVersion, step.number, step.enqueued, step.due, step.client, request.isIdempotent ? 1 : 0],
+                [
+                    Self.stepVersion, step.number, step.enqueued, step.due, step.client,
+                    request.isIdempotent ? 1 : 0,
+                ],
                 texts: [step.function, step.path, step.definition, request.name, job],
                 values: [EncodedValue(.raw, request.fingerprint)] + (step.arguments.map { [$0] } ?? []))
         case .event(let job, let event): return event.stored(of: job)
@@ -78,7 +81,8 @@ extension JobChange {
         _ = try reader.version(upTo: stepVersion)
         let fingerprint = try reader.value().bytes
         let step = NewJob(
-            id: id, number: try reader.number(), key: "", function: try reader.text(), path: try reader.text(),
+            id: id, number: try reader.number(), key: "", function: try reader.text(),
+            path: try reader.text(),
             enqueued: try reader.number(), due: try reader.number(), client: try reader.number(),
             rules: EnqueuedJob.Rules(), definition: try reader.text(), arguments: reader.values.first)
         let request = StepRequest(

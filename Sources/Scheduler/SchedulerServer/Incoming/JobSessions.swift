@@ -7,6 +7,7 @@ import Services
 import SessionTransport
 import TaskModel
 import Wire
+import ZeroMQ
 
 extension ClientPeer {
     /// No key has such a name, so no client can pass for a job or take over its session.
@@ -89,10 +90,13 @@ final class JobSessions: Part {
         if sequence > watermark + 1 { absorb(.sequencesSkipped(client.handle, upTo: sequence - 1)) }
         do throws(WireError) {
             let number = try define(job, client)
-            try take(.submit, from: client) {
+            // Only a step has arguments that would not fit into a frame.
+            let isLarge = arguments.bytes.count > Limits.serviceValueBytesMax
+            try take(.submit, from: client, attaching: isLarge ? [arguments.bytes] : []) {
                 $0.submissionHead(
                     sequence: sequence, function: number, options: number, kind: job.kind, parent: nil,
                     dependencies: [])
+                if isLarge { return $0.payloadHeader(arguments.codec, .attached, count: 0) }
                 $0.inlinePayload(arguments.codec, arguments.bytes)
             }
         } catch {
@@ -182,14 +186,16 @@ final class JobSessions: Part {
         return number
     }
 
-    private func take(_ type: RecordType, from client: ClientPeer, body: (inout ByteWriter) -> Void)
-        throws(WireError)
-    {
+    private func take(
+        _ type: RecordType, from client: ClientPeer, attaching attachments: [[UInt8]] = [],
+        body: (inout ByteWriter) -> Void
+    ) throws(WireError) {
         var writer = ByteWriter()
         let start = writer.beginRecord(type, flags: 0)
         body(&writer)
-        writer.endRecord(start)
-        let frame = StoredRecord((writer.take(), []), .ofNoPeer).frame
+        writer.endRecord(start, attachments: attachments.count)
+        let parts = attachments.map { MessagePart(Message(sharing: $0)) }
+        let frame = StoredRecord((writer.take(), parts), .ofNoPeer).frame
         try frame.withBytes(of: 0) { (bytes: RawSpan) throws(WireError) in
             var reader = ByteReader(bytes)
             try clientRecords.take(try reader.record(attachmentsBefore: 0), bytes, of: frame, from: client)

@@ -63,7 +63,9 @@ extension HostRig {
         try lead(fromSnapshot)
         #expect(try rig.status("a", "error") == "it waits for the step 'charge'" && rig.unfinished.count == 1)
         rig.succeed(bytes: 2)
-        #expect(try rig.status("a", "task") == "\(rig.unfinished[0])" && rig.nextAttempt(of: rig.unfinished[0]) == 1)
+        #expect(
+            try rig.status("a", "task") == "\(rig.unfinished[0])"
+                && rig.nextAttempt(of: rig.unfinished[0]) == 1)
         try lead(fromSnapshot)
         #expect(try rig.step("charge", in: rig.unfinished[0])()?.values.map(\.bytes) == [[7, 7]])
         #expect(try rig.steps(of: "a") == ["charge succeeded"] && rig.unfinished.count == 1)
@@ -74,8 +76,10 @@ extension HostRig {
 
     @Test(arguments: [false, true]) func aSleepKeepsItsEnd(fromSnapshot: Bool) throws {
         func sleep(for time: Microseconds) throws -> NeutralValue {
-            try rig.call("jobs", "step", "\(rig.unfinished[0])", ["name": .string("z"), "sleep_us": .int(time)])
-                .value
+            try rig.call(
+                "jobs", "step", "\(rig.unfinished[0])", ["name": .string("z"), "sleep_us": .int(time)]
+            )
+            .value
         }
         try rig.enqueue("a")
         #expect(try sleep(for: day)["left_us"] == .int(day) && rig.suspend(rig.unfinished[0], for: "z"))
@@ -118,7 +122,9 @@ extension HostRig {
         expectNothingLeft()
     }
 
-    @Test(arguments: [false, true]) func aCancelledJobEndsAfterItsStepsWhichKeepTheirValues(fromSnapshot: Bool)
+    @Test(arguments: [false, true]) func aCancelledJobEndsAfterItsStepsWhichKeepTheirValues(
+        fromSnapshot: Bool
+    )
         throws
     {
         try rig.enqueue("a")
@@ -131,7 +137,9 @@ extension HostRig {
         #expect(try rig.status("a") == "waiting")
         rig.takeBackTask()
         try lead(fromSnapshot)
-        #expect(try rig.status("a") == "cancelled" && rig.steps(of: "a") == ["done succeeded", "stopped cancelled"])
+        #expect(
+            try rig.status("a") == "cancelled"
+                && rig.steps(of: "a") == ["done succeeded", "stopped cancelled"])
         _ = try rig.call("jobs", "retry", "a")
         try lead(fromSnapshot)
         #expect(try rig.steps(of: "a") == ["done succeeded"])
@@ -148,7 +156,8 @@ extension HostRig {
         let first = try id()
         rig.start(rig.unfinished[0])
         try rig.enqueue("b", rules, arguments: [0x91, 1])
-        _ = try rig.call("jobs", "step", "\(rig.unfinished[0])", ["name": .string("z"), "sleep_us": .int(day)])
+        _ = try rig.call(
+            "jobs", "step", "\(rig.unfinished[0])", ["name": .string("z"), "sleep_us": .int(day)])
         try lead(fromSnapshot)
         #expect(try !rig.suspend(rig.unfinished[0], for: "z") && id() == first)
         rig.succeed()

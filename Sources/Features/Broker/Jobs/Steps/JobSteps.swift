@@ -126,6 +126,7 @@ extension EnqueuedJob {
         let prime: UInt128 = 0x100_0000_0000_0000_0000_013b
         let basis: UInt128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d
         let hash = "\(name)/\(steps?.round ?? 0)/\(id)".utf8.reduce(basis) { ($0 ^ UInt128($1)) &* prime }
-        return SessionID(UInt64(hash >> 64)).description + SessionID(UInt64(truncatingIfNeeded: hash)).description
+        return SessionID(UInt64(hash >> 64)).description
+            + SessionID(UInt64(truncatingIfNeeded: hash)).description
     }
 }

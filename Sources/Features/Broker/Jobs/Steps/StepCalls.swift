@@ -104,7 +104,8 @@ extension Jobs {
         let name = asked.request.name
         if let stop = steps.stop { return host.answer(call, stop) }
         guard !job.isCancelled, let task = job.task else {
-            throw ServiceFailure(.cancelled, "the step '\(name)' is not started, because its job is cancelled")
+            throw ServiceFailure(
+                .cancelled, "the step '\(name)' is not started, because its job is cancelled")
         }
         if let recorded = steps.byName[name] {
             if let first = recorded.step?.asked, first.task == task, first.call != call.id {
@@ -186,7 +187,9 @@ extension Jobs {
         if offset == 0 { steps.pieces[name] = [] }
         try checkRoom(for: steps.pieces.values.reduce(call.valueBytes) { $0 + $1.count }, host)
         // After a failover, the earlier pieces are missing. The `step` that follows finds that out.
-        if steps.pieces[name]?.count == offset { steps.pieces[name]?.append(contentsOf: call.values[0].bytes) }
+        if steps.pieces[name]?.count == offset {
+            steps.pieces[name]?.append(contentsOf: call.values[0].bytes)
+        }
         host.answer(call, .null)
     }
 
@@ -277,7 +280,8 @@ extension Jobs {
         }
         let next = page.count < rest.count ? page.last.map { NeutralValue.int($0.number) } : nil
         let total = NeutralValue(job.steps?.byName.count ?? 0)
-        host.answer(call, NeutralValue(pairs: ["steps": .array(rows), "next": next ?? .null, "total": total]))
+        host.answer(
+            call, NeutralValue(pairs: ["steps": .array(rows), "next": next ?? .null, "total": total]))
     }
 }
 

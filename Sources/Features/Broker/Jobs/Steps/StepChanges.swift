@@ -11,7 +11,8 @@ extension Jobs {
         guard let steps = job.steps, job.run?.nextDue == nil else { return false }
         if let why = steps.mismatch {
             // The function may have caught the error, and so have any outcome.
-            let isRaised = outcome.status == .exception
+            let isRaised =
+                outcome.status == .exception
                 && TextSearch(String(why.prefix(Limits.serviceNameBytesMax))).occurs(in: outcome.problem)
             note(why, of: job, host)
             end(job, as: .failed, why, keeping: isRaised ? outcome.record : [], output: outcome.output, host)
