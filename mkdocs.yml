@@ -104,6 +104,7 @@ nav:
       - guides/tracing.md
   - Background work and messages:
       - Background work: guides/jobs.md
+      - Jobs with steps: guides/steps.md
       - guides/queues.md
   - Engines and machine learning:
       - Using an engine: guides/engines.md

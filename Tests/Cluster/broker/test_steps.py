@@ -219,6 +219,16 @@ def test_a_coroutine_gives_up_its_process_when_all_its_tasks_wait(client, tmp_pa
     assert job.result(SECONDS) == [None, 3]
 
 
+def test_a_job_keeps_its_lock_for_as_long_as_its_step_takes(client, tmp_path):
+    (tmp_path / "hold-slow").touch()
+    client.enqueue(jobs.with_lock, tmp_path).result(SECONDS)
+    assert lines(tmp_path / "log") == ["locked", "slow"]
+
+
+def test_a_step_has_the_present_globals_of_a_function_of_the_script(client):
+    assert client.enqueue(jobs.scaled_twice).result(SECONDS) == [10, 10, 20, 20]
+
+
 def test_a_timeout_around_a_step_still_ends(client, tmp_path):
     (tmp_path / "hold-slow").touch()
     assert client.enqueue(jobs.with_timeout, tmp_path).result(SECONDS) == "late"

@@ -135,6 +135,26 @@ def in_threads(folder):
         return late.result()
 
 
+def with_lock(folder):
+    timer = threading.Timer(2.5, (folder / "hold-slow").unlink)
+    timer.daemon = True
+    timer.start()
+    with isthmus.current().lock("account"):
+        tasks.append(folder / "log", "locked")
+        step("slow", note, folder, "slow").result()
+
+
+def scaled_twice():
+    """Its function is sent by value, with the global that it reads."""
+    space = {"FACTOR": 1, "__name__": "__main__"}
+    exec("def scaled(number): return FACTOR * number", space)  # noqa: S102
+    values = []
+    for number in range(4):
+        space["FACTOR"] = 1 + number // 2
+        values.append(step(f"s{number}", space["scaled"], 10).result())
+    return values
+
+
 async def gathering(folder):
     async def chain():
         return sum([await step(f"c{number}", note, folder, f"c{number}", number) for number in range(3)])

@@ -126,6 +126,20 @@ def chosen(client: TaskView, engine: Engine, cluster: Cluster) -> Iterator[TaskV
         del engine.processes["native"]
 
 
+@pytest.mark.engines(*KINDS)
+def test_a_step_runs_on_the_engine_and_its_job_does_not(chosen: TaskView, engine: Engine, cluster: Cluster) -> None:
+    def job(backend: str) -> Any:
+        def place(key: str) -> tuple[bool, str]:
+            return "ONLY_NATIVE" in os.environ, key
+
+        found = isthmus.step("place", place, isthmus.step_id("place"), backend=backend, fallback=False)
+        return found.result(), "ONLY_NATIVE" in os.environ
+
+    with isthmus.Client(cluster.address) as other:
+        enqueued = other.enqueue(job, engine.name, kind=KINDS[engine.name])
+        assert enqueued.result(SECONDS) == ((False, enqueued.details().steps[0].id), True)
+
+
 NESTED = "return isthmus.current().submit(abs, -7).result()"
 NEEDS = [
     NESTED,

@@ -34,7 +34,7 @@ PROGRAMS = {
     },
     **{
         name: blocks(ROOT / f"docs/guides/{name}.md", "python")[0]
-        for name in ("actors", "serving", "streams", "queues", "cache")
+        for name in ("actors", "serving", "streams", "queues", "cache", "steps")
     },
     **{f"quickstart-{n}": text for n, text in enumerate(QUICKSTART, 1) if text != SHOP},
 }

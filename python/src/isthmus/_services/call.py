@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Generator
@@ -26,6 +27,8 @@ from .confirmation import Confirmation
 T = TypeVar("T")
 
 _condition: Final = threading.Condition(outcome_lock)
+#: An executor decodes plain values many times as fast as Python does. It returns None for any other data.
+_unpack_plain: Final = getattr(sys.modules.get("_isthmus"), "unpack_plain", lambda _: None)
 
 
 def value_of(data: bytes) -> Any:
@@ -33,7 +36,7 @@ def value_of(data: bytes) -> Any:
     # Ids and tokens are integers of 64 bits.
     if len(data) == 9 and data[0] == 0xCF:
         return int.from_bytes(data[1:], "big")
-    return neutral.unpack(data) if data else None
+    return (_unpack_plain(data) or neutral.unpack(data)) if data else None
 
 
 class Table(Protocol):

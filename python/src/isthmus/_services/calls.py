@@ -249,6 +249,11 @@ class Calls:
             task_end.add(attempt, partial(self._end_scope, scope))
         return scope
 
+    def holds_locks(self, attempt: tuple[int, int, int]) -> bool:
+        """Whether this attempt has acquired a lock or a semaphore, and not released it."""
+        scope = self._scopes.get(attempt)
+        return scope is not None and bool(scope.locks)
+
     def _end_scope(self, scope: Scope, how: task_end.How) -> None:
         """The outcome of an attempt is about to be reported. It must not overtake the attempt's changes."""
         if scope.attempt != current_attempt():

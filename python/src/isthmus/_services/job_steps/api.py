@@ -11,7 +11,7 @@ from ...errors import ClusterError
 from ..handle import check_name, microseconds
 from ..job_calls import request
 from ..steps import run
-from . import attempt, requests
+from . import attempt
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -37,8 +37,9 @@ class Step(Generic[T]):
         After a second, and a millisecond more for each of its steps, the job gives up its process, and runs
         again when the step has ended. This method then raises an exception that `except Exception` does not
         catch, so `finally` blocks run. Whatever the job does afterwards, it gets no further step, and its
-        result is ignored. A job keeps its process if it has `idempotent=False`, and while another of its
-        threads is at work or its event loop waits for a timer or a socket.
+        result is ignored. A job keeps its process if it has `idempotent=False`, and while it holds a lock of
+        the cluster, has an unfinished nested task or a busy thread, or its event loop waits for a timer or a
+        socket.
 
         There is no timeout, because it could end otherwise in each attempt. Give the step a `timeout`.
         """
@@ -95,7 +96,7 @@ def step(
     check_name("a step", name)
     job = attempt.running("step")
     call = _with_values(args, set()), _with_values(dict(kwargs or {}), set())
-    return Step(job, job.start(name, requests.describe(job.calls.engine, fn, *call, {**task_options})))
+    return Step(job, job.start(name, job.requests.make(fn, *call, {**task_options})))
 
 
 def _with_values(value: Any, around: set[int]) -> Any:

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
+import sys
 import threading
 import time
 from concurrent.futures import CancelledError
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.base.exceptions import Suspension
 from isthmus_bridge.runtime import task_end
 
 from ..._base import current
-from ..._base.limits import CLOSE_CALLS_SECONDS
+from ..._base.limits import CLOSE_CALLS_SECONDS, LEND_AFTER_SECONDS
 from ..._protocol import service_records as records
 from ..._session.threads.subtasks import Attempt, current_attempt
 from ..._session.threads.waiting import running_loop
@@ -25,11 +25,16 @@ from ..job_calls import SERVICE, kept_record, outcome_of, request
 from ..limits import MESSAGE_BYTES_MAX
 from ..steps import run
 from . import idleness, limits
-from .requests import Request
+from .requests import Request, Requests
+
+if TYPE_CHECKING:
+    import asyncio
 
 _ENDED: Final = ("succeeded", "failed", "cancelled")
 _running: Final[dict[Attempt, JobAttempt]] = {}
 _opening: Final = threading.Lock()
+#: An executor encodes plain values many times as fast as Python does. It returns None for any other value.
+_pack_plain: Final = getattr(sys.modules.get("_isthmus"), "pack_plain", lambda _: None)
 
 
 class Asked:
@@ -72,6 +77,7 @@ class JobAttempt:
 
     def __init__(self, attempt: Attempt, calls: Calls) -> None:
         self.calls = calls
+        self.requests = Requests(calls.engine)
         self.task = f"{attempt[0]:016x}-{attempt[1]}"
         self._attempt = attempt
         self._lock = threading.RLock()
@@ -83,7 +89,7 @@ class JobAttempt:
         self._handled: list[str] = []
         self._users: set[threading.Thread] = set()
         self._active_at = 0.0
-        self._is_suspended = self._is_ending = self._has_ended = False
+        self._is_suspended = self._is_ending = self._has_ended = self._lends = False
         self._mismatch = ""
 
     # Starting.
@@ -93,7 +99,8 @@ class JobAttempt:
         self._check()
         with self._lock:
             about: dict[str, object] = {"attempt": self._attempt[2], "name": name}
-            about["handled"], self._handled = self._handled or None, []
+            if self._handled:
+                about["handled"], self._handled = self._handled, []
             self._count += 1
         if isinstance(asked, int):
             call = self._send("step", self.task, {**about, "sleep_us": asked})
@@ -108,7 +115,8 @@ class JobAttempt:
 
     def _send(self, verb: str, name: str, arguments: dict[str, object], payloads: bytes = b"") -> Call[Any]:
         calls = self.calls
-        call: Call[Any] = Call(calls, records.call_body(SERVICE, verb, name, packed(arguments)) + payloads)
+        body = records.call_body(SERVICE, verb, name, _pack_plain(arguments) or packed(arguments))
+        call: Call[Any] = Call(calls, body + payloads)
         calls.add(call)
         calls.push()
         return call
@@ -139,29 +147,43 @@ class JobAttempt:
 
     def outcome(self, step: Asked) -> tuple[Any, BaseException | None]:
         """Wait for the value or the error of a step."""
-        engine = self.calls.engine
         while not self._take_reply(step):
             self._awaited.append(step)
             try:
                 if self._is_far(step) and self._is_alone():
                     self._suspend()
-                while not engine.wait_for(Reply(step.call), self._patience()):
+                while not self._reply(step.call):
                     if self._is_quiet() and self._is_alone():
                         self._suspend()
             finally:
                 self._awaited.remove(step)
         return self._read(step)
 
+    def _reply(self, call: Call[Any]) -> bool:
+        """Wait for the end of a call, or of the job's patience."""
+        lead, blocked = self.calls.engine.lead, self.calls.engine.blocked
+        if not self._lends and lead.wait_for(Reply(call), LEND_AFTER_SECONDS):
+            return True
+        if blocked is None:
+            return lead.wait_for(Reply(call), self._patience())
+        # Its steps are slow, or need its slot. So it lends that at once, and also between two steps.
+        self._lends = True
+        blocked.enter()
+        try:
+            return lead.wait_for(Reply(call), self._patience())
+        finally:
+            blocked.leave(lingers=True)
+
     async def outcome_async(self, step: Asked) -> tuple[Any, BaseException | None]:
         """Like `outcome`, without blocking the event loop."""
-        loop = asyncio.get_running_loop()
+        loop: Any = running_loop()
         while not self._take_reply(step):
             self._awaited.append(step)
             try:
                 if self._is_far(step) and self._is_alone():
                     self._suspend()
                 while not await self._reply_async(step.call, loop):
-                    if self._is_quiet() and not idleness.is_loop_busy(loop) and self._has_one_thread():
+                    if self._is_quiet() and not idleness.is_loop_busy(loop) and self._may_leave():
                         self._suspend()
             finally:
                 self._awaited.remove(step)
@@ -169,6 +191,8 @@ class JobAttempt:
 
     async def _reply_async(self, call: Call[Any], loop: asyncio.AbstractEventLoop) -> bool:
         """Unlike `wait_async`, it has only a timer that `idleness` knows."""
+        import asyncio
+
         woken, blocked = asyncio.Event(), self.calls.engine.blocked
 
         def wake(_: object) -> None:
@@ -187,7 +211,7 @@ class JobAttempt:
             call.stop_listening(wake)
             timer.cancel()
             if blocked is not None:
-                blocked.leave()
+                blocked.leave(lingers=True)
 
     def _take_reply(self, step: Asked) -> bool:
         """Returns whether the step has its outcome. If not, its call has to be waited for."""
@@ -239,16 +263,20 @@ class JobAttempt:
     def _is_quiet(self) -> bool:
         return time.monotonic() - self._active_at >= self._patience()
 
-    def _has_one_thread(self) -> bool:
+    def _may_leave(self) -> bool:
+        """A lock would be released while the step still needs it, and a nested task be submitted again."""
+        blocked = self.calls.engine.blocked
+        if self.calls.holds_locks(self._attempt) or (blocked is not None and blocked.subtasks.oldest()):
+            return False
         is_own = self._is_ending or idleness.is_thread_of_job()
         return is_own and not idleness.has_busy_threads(self._users)
 
     def _is_alone(self) -> bool:
         """Whether this wait is all that the job does."""
         loop: Any = running_loop()
-        if loop is not None and (len(asyncio.all_tasks(loop)) > 1 or idleness.is_loop_busy(loop)):
+        if loop is not None and (idleness.has_other_tasks(loop) or idleness.is_loop_busy(loop)):
             return False
-        return self._has_one_thread()
+        return self._may_leave()
 
     def _suspend(self) -> None:
         """Raise `Suspension`, unless the scheduler says that the job has to go on waiting."""

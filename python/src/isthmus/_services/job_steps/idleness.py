@@ -22,9 +22,7 @@ own_timers: Final[weakref.WeakValueDictionary[int, Any]] = weakref.WeakValueDict
 def is_thread_of_job() -> bool:
     """Whether an exception in this thread reaches the function of the job."""
     thread, guest = threading.current_thread(), guests.running()
-    if guest is None or guests.host.is_serial:
-        return thread is threading.main_thread()
-    return thread is threading.main_thread() or thread.name == "isthmus task"
+    return thread is threading.main_thread() or (guest is not None and guest.runner == thread.ident)
 
 
 def has_busy_threads(users: Collection[threading.Thread]) -> bool:
@@ -39,6 +37,13 @@ def has_busy_threads(users: Collection[threading.Thread]) -> bool:
         if place != ("concurrent.futures.thread", "_worker"):
             return True
     return False
+
+
+def has_other_tasks(loop: Any) -> bool:
+    """Whether the running asyncio task is not the only one."""
+    import asyncio
+
+    return len(asyncio.all_tasks(loop)) > 1
 
 
 def is_loop_busy(loop: Any) -> bool:

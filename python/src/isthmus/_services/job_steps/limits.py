@@ -11,6 +11,9 @@ PIECE_BYTES: Final = 4 << 20
 #: it waits longer for each step that it has, about ten times as long as asking takes.
 PATIENCE_SECONDS: Final = 1.0
 PATIENCE_PER_STEP_SECONDS: Final = 1e-3
+#: The functions of which an attempt keeps the definitions, and how deep it looks for plain arguments.
+DEFINITIONS_KEPT_MAX: Final = 256
+PLAIN_DEPTH_MAX: Final = 4
 #: A hash takes an object again each time that it occurs. Beyond this many objects it notes repeats instead,
 #: because a graph of objects can have exponentially many paths.
 EXPANDED_OBJECTS_MAX: Final = 100_000

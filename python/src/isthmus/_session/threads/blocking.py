@@ -77,14 +77,14 @@ class BlockedTask:
             self._count += 1
             self._report(awaited, runs=runs)
 
-    def leave(self) -> None:
-        """A wait has ended."""
+    def leave(self, *, lingers: bool = False) -> None:
+        """A wait has ended. With `lingers`, the slot stays lent until the next `look`, for further waits."""
         attempt = self._running()
         if attempt is None or attempt != self._attempt or not self._count:
             return
         self._count -= 1
         if not self._count:
-            self._is_idle, self._looked_at = False, 0.0
+            self._is_idle, self._looked_at = lingers, 0.0
         self._report()
 
     def wait_for(self, awaited: Awaited, timeout: float | None) -> bool:
