@@ -90,6 +90,12 @@ SERVICE_ROWS: dict[str, list[Row]] = {
             "Client.find_jobs*; JobSelection*; JobChanges*; JobDetails*",
             "Client.findJobs*; JobSelection*; JobChanges*; JobDetails*",
         ),
+        Row(
+            "steps of a job",
+            "step*; Step; Step.*; sleep*; StepStatus*; StepMismatch*",
+            "",
+            "Python only so far",
+        ),
         Row("progress of a job", "report_progress*", "TaskContext.reportProgress*"),
     ],
     "The cache": [

@@ -147,6 +147,7 @@ package struct SchedulerLoop: ~Copyable {
         shutdown.proceedWithStop()
         acceptor.flush(now: now)
         recovery.recordKeys()
+        if hosting.isInUse { hosting.tendDelayedCommits() }
         telemetry.observe()
     }
 

@@ -59,6 +59,10 @@ package final class ServiceHost {
     private var effects: Deque<(after: UInt64, effect: ServiceEffect)> = []
     /// Those that do not wait for the store.
     private var promptEffects: Deque<ServiceEffect> = []
+    private var promptTasks: Set<TaskID> = []
+    /// Whether what this turn stores may wait a moment for the next commit, unless an effect waits for it.
+    /// Otherwise the end of a short step would find the disk busy with its start, or with the step before.
+    package var mayDelayStore = false
     /// See `Recalls.swift`.
     var recalled: Set<TaskID> = []
     var held: [HeldReplies] = []
@@ -186,6 +190,7 @@ package final class ServiceHost {
     /// not get tasks in the other way, and no leader may use the id of that session again.
     package func runAtOnce(_ job: Job, as task: TaskID, arguments: EncodedValue) {
         promptEffects.append(.run(job, task, arguments: arguments))
+        promptTasks.insert(task)
     }
 
     /// Sends a message to the part of a service in a worker. It is lost if the session of the worker ends.
@@ -242,12 +247,15 @@ package final class ServiceHost {
         !promptEffects.isEmpty || effects.first.map { $0.after <= stored } ?? false
     }
 
+    package var awaitsStore: Bool { effects.last.map { $0.after > stored } ?? false }
+
     /// The next effect that need not wait any longer.
     package func nextEffect() -> ServiceEffect? {
         if let effect = promptEffects.popFirst() { return effect }
         while hasEffects {
             let effect = effects.removeFirst().effect
             if case .reply(_, let caller) = effect, !caller.isConnected { continue }
+            if case .release(let task) = effect, promptTasks.remove(task) != nil { mayDelayStore = true }
             return effect
         }
         return nil

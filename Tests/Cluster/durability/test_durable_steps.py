@@ -20,7 +20,8 @@ SWIFT = "--swift", str(RELEASE / "TestFunctions")
 def asleep(client, folder):
     job = client.enqueue(jobs.order, folder)
     eventually(
-        lambda: job.status().state == "scheduled" and job.details().steps[1].ended, "the job has its two steps"
+        lambda: job.status().state == "scheduled" and job.details().steps[1].ended,
+        "the job has its two steps",
     )
     return job
 

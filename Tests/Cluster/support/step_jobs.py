@@ -147,7 +147,7 @@ def with_lock(folder):
 def scaled_twice():
     """Its function is sent by value, with the global that it reads."""
     space = {"FACTOR": 1, "__name__": "__main__"}
-    exec("def scaled(number): return FACTOR * number", space)  # noqa: S102
+    exec("def scaled(number): return FACTOR * number", space)
     values = []
     for number in range(4):
         space["FACTOR"] = 1 + number // 2
@@ -157,6 +157,8 @@ def scaled_twice():
 
 async def gathering(folder):
     async def chain():
+        assert await isthmus.step_id_async("c0") == isthmus.step_id("c0")
+        assert await step("none", abs, 0).exception_async() is None
         return sum([await step(f"c{number}", note, folder, f"c{number}", number) for number in range(3)])
 
     return await asyncio.gather(isthmus.sleep_async("long", DAY), chain(), return_exceptions=True)

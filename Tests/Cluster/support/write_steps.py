@@ -51,7 +51,9 @@ def fill(client):
     eventually(lambda: all(job.status().ended for job in jobs.values()), "they fail")
     jobs["failed"].retry(anew=True)
     sleeping = client.enqueue(function, "sleeping", key="sleeping", limit=isthmus.Limit("one"))
-    eventually(lambda: jobs["failed"].status().ended and sleeping.status().state == "scheduled", "all is stored")
+    eventually(
+        lambda: jobs["failed"].status().ended and sleeping.status().state == "scheduled", "all is stored"
+    )
 
 
 def main():

@@ -127,7 +127,9 @@ def chosen(client: TaskView, engine: Engine, cluster: Cluster) -> Iterator[TaskV
 
 
 @pytest.mark.engines(*KINDS)
-def test_a_step_runs_on_the_engine_and_its_job_does_not(chosen: TaskView, engine: Engine, cluster: Cluster) -> None:
+def test_a_step_runs_on_the_engine_and_its_job_does_not(
+    chosen: TaskView, engine: Engine, cluster: Cluster
+) -> None:
     def job(backend: str) -> Any:
         def place(key: str) -> tuple[bool, str]:
             return "ONLY_NATIVE" in os.environ, key

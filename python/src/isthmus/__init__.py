@@ -92,7 +92,8 @@ if TYPE_CHECKING:
     from ._services.enqueuing import Limit, Rate
     from ._services.job_calls import JobChanges
     from ._services.job_selection import JobSelection
-    from ._services.job_steps.api import Step, sleep, sleep_async, step, step_id
+    from ._services.job_steps.api import Step, sleep_async, step, step_id, step_id_async
+    from ._services.job_steps.api import sleep as sleep  # not in `__all__`: it would hide that of `time`
     from ._services.locks import Held, Lock
     from ._services.message import Message
     from ._services.nodes import NodeInfo
@@ -217,10 +218,10 @@ __all__ = [
     "report_progress",
     "report_progress_async",
     "show_output",
-    "sleep",
     "sleep_async",
     "step",
     "step_id",
+    "step_id_async",
     "swift",
     "task",
     "wait",
@@ -263,6 +264,7 @@ _OF_SERVICES = {
     "sleep_async": "job_steps.api",
     "step": "job_steps.api",
     "step_id": "job_steps.api",
+    "step_id_async": "job_steps.api",
 }
 
 #: Other names that are imported on first use, with their modules.

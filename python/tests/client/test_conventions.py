@@ -29,7 +29,7 @@ WITHOUT_FORM = {
         TaskFunction.captured TaskFunction.decorated TaskFunction.delayed TaskFunction.importable
         TaskFunction.merged_options TaskFunction.reduce_by_value Client.find_jobs Client.get_schedule""",
     "it only marks a method": "batched",
-    "it only submits": "*.stream ActorPool.submit Client.actor_pool Client.compute Client.persist",
+    "it only submits": "*.stream ActorPool.submit Client.actor_pool Client.compute Client.persist step",
     "a future is awaited": "Future.* Confirmation.* output show_output Message.ack Message.nack Queue.ack",
     "it is for a library that blocks": "choose_client dask_get Client.dask_get progress",
 }
@@ -38,7 +38,7 @@ SIGNALS = """
     ArgumentsError BadLine BadValue CutInQuotes FileNotShared FunctionError LimitError Misfit NotKept
     NotSerializableError OutcomeError RestoreError StaleNumber TaskCancelled TooLargeError UnknownValueError
     Unwanted Unwatchable WireError Ambiguous TooMuch UnknownCode HostingError PackagesError VersionNeeded
-    Unanswered ChunkTooLarge EndedError SealedError ExitTimeout StartError"""
+    Unanswered ChunkTooLarge EndedError SealedError ExitTimeout StartError Suspension"""
 DURATION = re.compile(
     r"(^|_)(timeout|deadline|grace|backoff|delay|lease|ttl|staleness|interval|every|keep)(_|$)|^per$"
 )

@@ -63,7 +63,11 @@ def test_different_calls_have_different_hashes():
 
 
 @pytest.mark.parametrize(
-    ("args", "stored"), [((1, "a", 2.5, None), "bea28d8220662c03915eeb010e300e3e"), (({"b": [1, (2,)], "a": {3, "x"}}, Cart(b"x")), "9ffac1071832a1b7202179b4ef570e79")]
+    ("args", "stored"),
+    [
+        ((1, "a", 2.5, None), "bea28d8220662c03915eeb010e300e3e"),
+        (({"b": [1, (2,)], "a": {3, "x"}}, Cart(b"x")), "9ffac1071832a1b7202179b4ef570e79"),
+    ],
 )
 def test_the_hashes_of_version_1_stay(args, stored):
     assert of(isthmus.swift("route"), *args) == stored

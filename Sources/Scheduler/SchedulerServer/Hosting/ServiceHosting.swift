@@ -8,6 +8,11 @@ import SessionTransport
 import TaskModel
 import Wire
 
+extension Limits {
+    /// A short step ends within this time, so that its start is stored with its end.
+    static let commitDelayMax = Interval.milliseconds(1)
+}
+
 final class ServiceHosting: Part {
     let tables: Tables
     private let ledger: TaskLedger
@@ -26,6 +31,7 @@ final class ServiceHosting: Part {
     private var workers = 0
     private var attemptsCheckedAt = Instant.origin
     private var attemptsDue = Instant.distantFuture
+    private var commitsDue = Instant.distantFuture
     /// When the leases of the restored clients end, the latest first.
     private var leases: [(session: SessionID, end: Instant)] = []
 
@@ -42,6 +48,7 @@ final class ServiceHosting: Part {
                 + [ledger.actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
             write: tables.state.isDurable ? { writer.write($0) } : nil)
+        tables.state.mayDelay = { [host] in host.mayDelayStore }
     }
 
     var isInUse: Bool { wasCalled || ledger.actors.isInUse }
@@ -56,6 +63,15 @@ final class ServiceHosting: Part {
             host.stored = first.entries
             unconfirmed.removeFirst()
         }
+    }
+
+    /// Call it at the end of a turn.
+    func tendDelayedCommits() {
+        host.mayDelayStore = false
+        commitsDue = state.isDelayed ? min(commitsDue, now + Limits.commitDelayMax) : .distantFuture
+        guard state.isDelayed, host.awaitsStore || now >= commitsDue else { return }
+        state.hurry()
+        commitsDue = .distantFuture
     }
 
     /// Whether `follow` would change something.
@@ -149,7 +165,8 @@ final class ServiceHosting: Part {
     var servicesDue: Instant {
         if host.hasEffects || isBehind() || core.hasArrivalsAtGates { return .origin }
         let wakeUp = host.wakeUp
-        let due = min(attemptsDue, lines.due, ledger.actors.watchesDue, leases.last?.end ?? .distantFuture)
+        let due = min(
+            attemptsDue, commitsDue, lines.due, ledger.actors.watchesDue, leases.last?.end ?? .distantFuture)
         guard wakeUp < .max, let toldAt else { return due }
         // The time of day may jump, so it is read again every second.
         return min(due, toldAt + .microseconds(min(max(wakeUp - host.now, 0), 1_000_000)))

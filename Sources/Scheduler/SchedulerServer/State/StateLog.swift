@@ -33,6 +33,10 @@ final class StateLog {
     /// For the commits that are not confirmed: their count since the start, and their last fact.
     private var unconfirmed: [(commits: UInt64, upTo: UInt64)] = []
 
+    /// Whether a commit may wait for the next one, and whether one does. See `ServiceHost.mayDelayStore`.
+    var mayDelay: () -> Bool = { false }
+    private(set) var isDelayed = false
+
     /// Stands for the facts of a turn if the store keeps nothing.
     private let placeholder: [UInt8] = [0]
 
@@ -92,8 +96,14 @@ final class StateLog {
         leftWorkers.append(token)
     }
 
+    func hurry() {
+        isDelayed = false
+        store.hurry()
+    }
+
     private func append(_ commit: [UInt8]) {
-        store.append(commit)
+        isDelayed = mayDelay()
+        if isDelayed { isDelayed = store.appendLater(commit) } else { store.append(commit) }
         commits += 1
     }
 }

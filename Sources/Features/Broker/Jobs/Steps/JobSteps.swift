@@ -113,9 +113,9 @@ extension EnqueuedJob {
     /// Whether it has no task until one of its steps ends.
     var awaitsSteps: Bool { run == nil && steps?.awaited.isEmpty == false }
 
-    /// Its steps, which a job without any gets now.
+    /// Its steps. A job gets them with `beginRound`, before anything else concerns them.
     func openSteps() -> JobSteps {
-        let found = steps ?? JobSteps(round: 0, areOutdated: run?.nextDue != nil)
+        let found = steps ?? JobSteps(round: 0, areOutdated: false)
         steps = found
         return found
     }

@@ -92,6 +92,7 @@ extension Jobs {
                 .invalid, "the step '\(step.request.name)' cannot have steps; start them in its job")
         }
         noteStart(of: job, attempt: attempt, host)
+        if job.steps == nil { record(.beginRound(0, areOutdated: job.run?.nextDue != nil), of: job, host) }
         return job
     }
 
@@ -127,7 +128,9 @@ extension Jobs {
         let waits =
             step.end == nil && asked.sleep == nil && steps.unfinished <= Limits.waitingStepCallsMax
             && asked.offset == 0 && call.valueBytes <= Limits.waitingStepBytesMax
-        if waits { keep(call, for: name, among: steps) } else { answer(call, about: step, host) }
+        guard waits else { return answer(call, about: step, host) }
+        keep(call, for: name, among: steps)
+        host.mayDelayStore = true
     }
 
     /// Adds nothing if the beginning of its arguments is missing.

@@ -10,7 +10,7 @@ from ..._base.durations import checked_seconds
 from ...errors import ClusterError
 from ..handle import check_name, microseconds
 from ..job_calls import request
-from ..steps import run
+from ..steps import Steps, run, run_async
 from . import attempt
 
 if TYPE_CHECKING:
@@ -43,7 +43,8 @@ class Step(Generic[T]):
 
         There is no timeout, because it could end otherwise in each attempt. Give the step a `timeout`.
         """
-        return _value(self._job.outcome(self._asked))
+        value: T = _value(self._job.outcome(self._asked))
+        return value
 
     def exception(self) -> BaseException | None:
         """Wait like `result`, and return the exception of the step, or None if it has succeeded."""
@@ -51,7 +52,12 @@ class Step(Generic[T]):
 
     async def result_async(self) -> T:
         """Like `result`, without blocking the event loop. If this is cancelled, the step goes on."""
-        return _value(await self._job.outcome_async(self._asked))
+        value: T = _value(await self._job.outcome_async(self._asked))
+        return value
+
+    async def exception_async(self) -> BaseException | None:
+        """Like `exception`, without blocking the event loop."""
+        return (await self._job.outcome_async(self._asked))[1]
 
     def __await__(self) -> Generator[Any, None, T]:
         return self.result_async().__await__()
@@ -89,7 +95,7 @@ def step(
             function captures counts as its arguments. A class can define `__isthmus_key__()` to say what is
             compared.
         fn: a Python callable, `swift(name)` or a command.
-        args: a `Step` among them, also in a list, tuple or dict, stands for its value. This call waits for it.
+        args: a `Step` among them, also in a list, tuple or dict, is awaited, and stands for its value.
         kwargs: the keyword arguments of `fn`.
         task_options: any of `Client.options`. A `deadline` holds for each attempt, and none starts after it.
     """
@@ -152,10 +158,19 @@ def step_id(name: str | None = None, /) -> str:
         name: in a step, leave it out to get the step's own id. In a job, give the name of a step that it has
             or will have, and pass the id as an argument. Only that works for a step on Ray, Dask or Celery.
     """
+    return run(_ask_id(name))
+
+
+async def step_id_async(name: str | None = None, /) -> str:
+    """Like `step_id`, without blocking the event loop."""
+    return await run_async(_ask_id(name))
+
+
+def _ask_id(name: str | None) -> Steps[str]:
     if name is not None:
         check_name("a step", name)
     job = attempt.running("step_id")
-    found: str | None = run(request(job.calls, "step_id", job.task, name=name))
+    found: str | None = yield from request(job.calls, "step_id", job.task, name=name)
     if found is None:
         raise ClusterError("step_id() works only in a step, and step_id(name) only in a job")
     return found

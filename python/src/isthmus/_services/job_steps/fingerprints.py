@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import types
 from collections.abc import Callable
+from pathlib import PurePath
 from typing import Any
 
 from isthmus_bridge.tasks.cached import bytecode
@@ -40,6 +41,9 @@ class _CallHasher(Hasher):
     def _contents(self, value: Any, kind: type) -> Parts | None:
         if isinstance(value, TaskFunction):
             return unnamed((vars(value)["__wrapped__"],))
+        if isinstance(value, PurePath):
+            # Its pickle depends on how it was made, and on the version of Python.
+            return unnamed((PurePath, str(value)))
         if kind is not dict:
             return super()._contents(value, kind)
         # A dict that was filled from a set has another order in each process.

@@ -16,4 +16,4 @@ DEFINITIONS_KEPT_MAX: Final = 256
 PLAIN_DEPTH_MAX: Final = 4
 #: A hash takes an object again each time that it occurs. Beyond this many objects it notes repeats instead,
 #: because a graph of objects can have exponentially many paths.
-EXPANDED_OBJECTS_MAX: Final = 100_000
+EXPANDED_OBJECTS_MAX: Final = 20_000

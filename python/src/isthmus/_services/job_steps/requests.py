@@ -53,11 +53,19 @@ class Requests:
         self._known: dict[object, tuple[Request, str, Watch | None]] = {}
 
     def make(
-        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: dict[str, Any]
+        self,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        options: dict[str, Any],
     ) -> Request:
         """Raises what `submit` raises for such a call."""
         is_usual = type(function) in _REUSED and not hooks and "cache" not in options
-        if not is_usual or not LEAVES.issuperset(map(type, options.values())) or not _is_plain((args, kwargs)):
+        if (
+            not is_usual
+            or not LEAVES.issuperset(map(type, options.values()))
+            or not _is_plain((args, kwargs))
+        ):
             return _describe(self._engine, function, args, kwargs, options)
         key = function, *options.items()
         known, path, watch = self._known.get(key, (None, "", None))
