@@ -62,6 +62,12 @@ package struct TaskPast: Sendable {
     package init() {}
 }
 
+extension Limits {
+    /// How long a running attempt on a backend is taken to be loading its function, unless it ends earlier.
+    /// It covers the import of large libraries, and long jobs with a rate lose this time for each turn.
+    package static let engineLoadingMax: Microseconds = 10_000_000
+}
+
 /// A service that decides itself whether work is tried again. Each of its tasks makes one attempt.
 package protocol TaskFollower: HostedService {
     /// Nil unless the task is one of its unfinished ones.
@@ -70,6 +76,9 @@ package protocol TaskFollower: HostedService {
     /// The task is running, or may have run. It may be told twice, and as late as the end of the task. The
     /// number is 0 if only an earlier leader has known it.
     func attemptStarted(_ attempt: AttemptID, _ host: ServiceHost)
+    /// A worker reports a running attempt, whose function is called at this time at the latest. It may be
+    /// told again with an earlier time.
+    func attemptLoads(_ attempt: AttemptID, until end: Microseconds, _ host: ServiceHost)
     /// It comes before `taskEnded`, unless the task was not run.
     func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost)
     /// An earlier leader has not stored the task.

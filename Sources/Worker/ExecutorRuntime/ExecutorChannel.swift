@@ -147,6 +147,16 @@ package final class ExecutorChannel: Sendable {
         flush()
     }
 
+    /// The function is about to be called for the first time. Any thread may call it.
+    package func report(loaded function: UInt64, of session: UInt64) {
+        guard !detached.load(ordering: .relaxed) else { return }
+        output.withLock {
+            $0.report(Field("loaded", .unsigned(function)), Field("session", .unsigned(session)))
+        }
+        // A watcher that has not taken over yet sends it when it does, unless the outcome comes first.
+        if tookOver.load(ordering: .relaxed) { flush() }
+    }
+
     /// Any thread may call it.
     package func send(_ message: ServiceMessage) {
         exitIfDetached()

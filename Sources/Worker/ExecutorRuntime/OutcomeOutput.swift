@@ -61,11 +61,11 @@ struct OutcomeOutput: ~Copyable {
         journal.append(writer.bytes, from: start)
     }
 
-    mutating func report(_ field: Field) {
+    mutating func report(_ fields: Field...) {
         record(.report) { writer in
-            writer.uint32(1)
+            writer.uint32(UInt32(fields.count))
             writer.uint32(0)
-            writer.fields([field])
+            writer.fields(fields)
         }
     }
 

@@ -39,7 +39,7 @@ enum BuiltinFunctions {
             Entry("failed", oneArgument: failed), Entry("detach", noArguments: detach),
             Entry("changed", noArguments: changed), Entry("watch_state", noArguments: watchState),
             Entry("begin_section", noArguments: beginSection), Entry("end_section", noArguments: endSection),
-            Entry("report_metrics", oneArgument: reportMetrics),
+            Entry("report_metrics", oneArgument: reportMetrics), Entry("loaded", oneArgument: loaded),
             Entry("clear_environment", noArguments: clearEnvironment),
         ]
     }
@@ -160,6 +160,17 @@ enum BuiltinFunctions {
             let report = unsafe [UInt8](given.bytes)
             guard given.count <= Limits.fieldValueBytesMax else { throw .runtime("the report is too large") }
             python.released { BuiltinModule.channel.report(metrics: report) }
+            return try python.none()
+        }
+    }
+
+    private static let loaded: cpython_call = { _, object in
+        unsafe Interpreter.entered { python throws(PythonError) in
+            let given = try unsafe PyBytes(object!, python)
+            let bytes = unsafe [UInt8](given.bytes)
+            guard bytes.count == 16 else { throw .runtime("loaded() takes 16 bytes") }
+            let words = [bytes[..<8], bytes[8...]].map { $0.reduce(UInt64(0)) { $0 << 8 | UInt64($1) } }
+            python.released { BuiltinModule.channel.report(loaded: words[1], of: words[0]) }
             return try python.none()
         }
     }

@@ -89,6 +89,10 @@ package struct Definitions: ~Copyable {
 
     package func isOpen(_ id: SessionID) -> Bool { sessionRows[id] != nil }
 
+    package func id(of row: FunctionRow) -> (session: SessionID, number: UInt32) {
+        (sessions[functions[row].session].id, functions[row].number)
+    }
+
     // MARK: From the scheduler
 
     /// The row of a session, which is added if necessary.

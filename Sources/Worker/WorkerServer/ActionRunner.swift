@@ -47,7 +47,8 @@ extension WorkerLoop {
             release(handle)
         case .reportStarted(let handle):
             // A direct call may have ended in the turn of its announcement.
-            if let id = core.id(of: handle) { link.reportStarted(CollectionOfOne(id)) }
+            guard let id = core.id(of: handle) else { break }
+            link.reportStarted(CollectionOfOne(id), flags: loading.noteReport(of: id) ? Record.isLoading : 0)
         case .conclude(let handle, let status, let reason, let executor):
             conclude(handle, status, reason, executor)
             release(handle)
@@ -62,6 +63,7 @@ extension WorkerLoop {
 
     @discardableResult func release(_ handle: AttemptHandle) -> AttemptPayload {
         simulation?.notes(.releases(handle, values[handle].payload))
+        loading.forget(values[handle].id)
         let payload = values.release(handle, now: now)
         definitions.release(payload.function)
         return payload
@@ -103,6 +105,7 @@ extension WorkerLoop {
         definitions.writeNeeds(
             of: payload.function, to: process, isActorCall: core.isActorCall(handle),
             folder: environments.folder(of: process.environment))
+        loading.send(values[handle].id, of: definitions.name(of: payload.function), to: process)
         payload.write(to: &process.output, isBatched: core.isBatched(handle))
     }
 

@@ -108,6 +108,36 @@ def test_every_attempt_counts_against_the_rate(shared, client, tmp_path):
     assert hourly.status().attempt == 2
 
 
+@pytest.mark.parametrize(
+    "options", [{}, {"mode": "thread", "concurrency": 8}, {"backend": "futures"}], ids=str
+)
+def test_a_rate_counts_from_the_call_and_not_from_the_import(cluster, tmp_path, options):
+    class SlowImport:
+        def __reduce__(self):
+            return time.sleep, (0.5,)
+
+    def call(log, gate, _=SlowImport()):  # noqa: B008 - it is part of the function
+        tasks.append(log, repr(time.monotonic()))
+        tasks.wait_for_file(gate)
+
+    start(cluster)
+    client, log, gate = cluster.client(), tmp_path / "log", tmp_path / "gate"
+    if "backend" in options:
+        cluster.worker("--backend", "futures?slots=4")
+        # There, a job keeps its turn for a long time unless it ends.
+        gate.touch()
+    else:
+        cluster.worker(slots=4)
+    began = time.monotonic()
+    jobs = [client.enqueue(call, log, gate, rate=Rate("api", 1, per=0.1), **options) for _ in range(3)]
+    eventually(lambda: len(lines(log)) == 3, "a job that runs keeps no turn")
+    gate.touch()
+    assert [job.result(SECONDS) for job in jobs] == [None] * 3
+    # A turn comes a period after the call of the job before, and its own import takes its time after that.
+    imports = 0.5 if options else 3 * 0.5
+    assert max(map(float, lines(log))) - began >= imports + 2 * 0.1
+
+
 @pytest.mark.parametrize(("count", "size"), [(140, 500_000), pytest.param(10_050, 1, marks=pytest.mark.long)])
 def test_jobs_in_backoff_do_not_hold_up_a_good_one(client, count, size):
     def check(data):

@@ -85,6 +85,9 @@ def end_section() -> None:
 def report_metrics(report: bytes, /) -> None:
     """Send a report of users' metrics to the worker. Any thread may call it."""
 
+def loaded(function: bytes, /) -> None:
+    """Tell the worker that a function is loaded. It is named by its session and its number, as `>QQ`."""
+
 def listen_for_debugging(receive: Callable[[bytes], None], signal: int, /) -> int:
     """Have another thread pass the worker's debug messages to `receive`; see docs/internals/debugging.md.
 

@@ -91,6 +91,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     /// Flag of `assign`. To a worker: its outcome may wait for others. To an executor: the outcome before it
     /// may wait for its own.
     package static let mayGather: UInt8 = 128
+    /// Flag of a worker's `started`: the executor may not have loaded the function yet.
+    package static let isLoading: UInt8 = 1
     /// Flag of `returned`: the worker's store has no room for the attempts.
     package static let lacksRoom: UInt8 = 1
     /// Flag of `drain`: it is no request, but answers the worker's report that it drains.

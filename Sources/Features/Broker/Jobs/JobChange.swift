@@ -45,11 +45,14 @@ enum JobStep {
         var output: [EncodedValue]?
     }
 
+    static let whileLoading: Microseconds = -1
+
     /// It has a task for its next attempt.
     case run(TaskID)
-    /// The time counts for its rate. It is 0 in a snapshot, which has the rate itself.
+    /// The time counts for its rate. It is 0 in a snapshot, which has the rate itself, and `whileLoading` if
+    /// the job keeps its turn until `begin`.
     case start(attempt: Int64, at: Microseconds)
-    /// Its task may have started under an earlier leader, which has not stored that.
+    /// Its function is loaded, or may have been called under an earlier leader, which has not stored that.
     case begin(at: Microseconds)
     case progress(EnqueuedJob.Progress)
     /// Only version 2 has stored the retries here.

@@ -4,8 +4,8 @@ import TaskModel
 import Wire
 
 /// At most `count` attempts start within any `period`. A job takes a turn before it gets a task, and the
-/// period of that turn begins only when the task starts. So jobs that waited for a slot do not start in a
-/// burst.
+/// period of that turn begins only when the function is called. So jobs that waited for a slot or for an
+/// import do not start in a burst.
 final class JobRate: Waiting {
     let name: String
     var count: Int64 = 1

@@ -39,7 +39,7 @@ extension EnqueuedJob {
         }
         if let task { write(.run(task)) }
         if isRunning {
-            write(.start(attempt: past.attempt, at: 0))
+            write(.start(attempt: past.attempt, at: hasTurn ? JobStep.whileLoading : 0))
         } else if hasBegun {
             write(.begin(at: 0))
         }

@@ -33,6 +33,7 @@ final class JobStarter {
             row.leaveLine()
             switch row {
             case let job as EnqueuedJob where job.end != nil: service.record(.expire(job: job.id), host)
+            case let job as EnqueuedJob where job.isRunning: service.noteCall(of: job, host)
             case let job as EnqueuedJob:
                 state.noteDue(job)
                 advance(job, since: job.due)

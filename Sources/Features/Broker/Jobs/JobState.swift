@@ -249,7 +249,7 @@ final class JobState {
     private func begin(_ job: EnqueuedJob, at time: Microseconds) {
         job.hasBegun = true
         // A snapshot says so of a job whose next task has not started, and has to keep its turn.
-        if time == 0, !job.isRunning { return }
+        if time == 0 && !job.isRunning || time == JobStep.whileLoading { return }
         if job.hasTurn, time != 0, let rate = job.rate {
             sharedBytes -= rate.bytes
             rate.noteStart(at: time)

@@ -37,17 +37,31 @@ extension Jobs {
         noteStart(of: job, attempt: Int64(attempt.number), host)
     }
 
+    func attemptLoads(_ attempt: AttemptID, until end: Microseconds, _ host: ServiceHost) {
+        guard let job = state.tasks[attempt.task], job.hasTurn else { return }
+        guard end > host.now else { return noteCall(of: job, host) }
+        noteStart(of: job, attempt: Int64(attempt.number), isLoading: true, host)
+        if end < .max, job.isRunning, !job.isIn(state.agenda) { state.agenda.put(job, at: end) }
+    }
+
+    /// Begins the period of a turn that the job has kept while its function was loaded.
+    func noteCall(of job: EnqueuedJob, _ host: ServiceHost) {
+        guard job.isRunning, job.hasTurn else { return }
+        if let correction = job.rate?.correction(at: host.now) { record(correction, host) }
+        record(.begin(at: host.now), of: job, host)
+    }
+
     /// The attempt does not count, because most such tasks have only waited. But a rate must hold either way.
     private func noteBegun(_ job: EnqueuedJob, _ host: ServiceHost) {
         if !job.hasBegun || job.hasTurn { record(.begin(at: host.now), of: job, host) }
         answerWaiting(for: job, host)
     }
 
-    func noteStart(of job: EnqueuedJob, attempt: Int64, _ host: ServiceHost) {
+    func noteStart(of job: EnqueuedJob, attempt: Int64, isLoading: Bool = false, _ host: ServiceHost) {
         guard attempt > job.past.attempt else { return }
         noteInterruption(of: job, host)
         if let correction = job.rate?.correction(at: host.now) { record(correction, host) }
-        record(.start(attempt: attempt, at: host.now), of: job, host)
+        record(.start(attempt: attempt, at: isLoading ? JobStep.whileLoading : host.now), of: job, host)
         if job.isCancelled { cancelTask(of: job, host) }
         answerWaiting(for: job, host)
         guard let definition = job.definition, definition.trouble != nil else { return }
@@ -72,6 +86,7 @@ extension Jobs {
 
     func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost) {
         guard let job = state.tasks[task], let run = job.run else { return }
+        noteCall(of: job, host)
         if job.isCancelled || outcome.status == .cancelled && !run.isRecalled {
             return end(job, as: .cancelled, "", host)
         }
@@ -156,6 +171,7 @@ extension Jobs {
     func taskEnded(_ task: TaskID, _ how: TaskEnd, _ host: ServiceHost) {
         starter.sessions.remove(task, now: host.now)
         guard let job = state.tasks[task], let definition = job.definition else { return }
+        noteCall(of: job, host)
         if job.isCancelled { return end(job, as: .cancelled, "", host) }
         let isRecalled = job.run?.isRecalled == true
         switch how {
@@ -175,6 +191,7 @@ extension Jobs {
     func taskIsMissing(_ task: TaskID, _ host: ServiceHost) {
         starter.sessions.remove(task, now: host.now)
         guard let job = state.tasks[task] else { return }
+        noteCall(of: job, host)
         // Other tasks are not sent before they are stored.
         if job.definition?.isIdempotent == true { noteBegun(job, host) }
         requeue(job, host)

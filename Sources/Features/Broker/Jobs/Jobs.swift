@@ -167,6 +167,7 @@ final class Jobs: TaskFollower {
             return host.answer(call, .bool(false))
         }
         noteStart(of: job, attempt: attempt, host)
+        noteCall(of: job, host)
         if progress != job.progress { record(.progress(progress), of: job, host) }
         host.answer(call, .bool(true))
     }

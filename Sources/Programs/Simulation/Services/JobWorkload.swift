@@ -17,6 +17,7 @@ final class JobWorkload: ServiceWorkload {
         var due: Int64
         var task: TaskID?
         var hasStarted = false
+        var isLoading = false
         var isCancelled = false
         var isReplaced = false
         var retriesLeft = JobWorkload.retries
@@ -116,7 +117,7 @@ final class JobWorkload: ServiceWorkload {
         switch change.kind {
         case "run": run(&job, id, as: TaskID(session: change.numbers[0], sequence: change.numbers[1]))
         case "start" where !job.hasStarted: start(&job, id, at: change.numbers[1])
-        case "begin" where !job.hasStarted: start(&job, id, at: change.numbers[0])
+        case "begin" where !job.hasStarted || job.isLoading: start(&job, id, at: change.numbers[0])
         case "wait", "return": wait(&job, id, change.numbers)
         case "cancel": job.isCancelled = true
         case "replace":
@@ -154,6 +155,8 @@ final class JobWorkload: ServiceWorkload {
 
     private func start(_ job: inout Stored, _ id: String, at time: Int64) {
         job.hasStarted = true
+        job.isLoading = time < 0
+        if job.isLoading { return }
         world.expect(time >= job.due || !hasOneClock, "\(id) starts before it is due")
         guard job.hasRate else { return }
         let earliest = starts.dropLast(Self.count - 1).last.map { $0 + Self.period } ?? 0
@@ -177,6 +180,7 @@ final class JobWorkload: ServiceWorkload {
             job.retriesLeft = left
             job.due = numbers[1]
         }
+        world.expect(!job.isLoading, "an attempt of \(id) does not count against its rate")
         job.task = nil
         job.hasStarted = false
         job.isReplaced = false

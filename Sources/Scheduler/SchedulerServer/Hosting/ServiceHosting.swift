@@ -234,6 +234,16 @@ final class ServiceHosting: Part {
         services.attemptStarted(AttemptID(task: tasks[task].id, number: isDoubtful ? 0 : tasks[task].attempt))
     }
 
+    /// A worker reports a running attempt. An engine does not say when it has loaded the function.
+    func reportLoading(of task: TaskHandle, _ attempt: AttemptID, on worker: WorkerPeer, _ isLoading: Bool) {
+        guard let follower = host.follower(of: attempt.task), let held = core.snapshot(of: task),
+            held.attempt == attempt.number, held.worker == worker.handle
+        else { return }
+        let host = services
+        let loaded = isLoading ? .max : worker.about.isNative ? host.now : host.now + Limits.engineLoadingMax
+        follower.attemptLoads(attempt, until: loaded, host)
+    }
+
     /// The outcome of a job's task has been recorded.
     func reportEnd(of task: TaskHandle) {
         guard let ended = core.snapshot(of: task) else { return }

@@ -95,6 +95,9 @@ final class WorkerRecords: Part {
         guard let task = core.task(attempt.task) else { return }
         if record.type == .returned, attempts.ends.hasOutcome(of: attempt, from: worker.handle) { return }
         if record.type == .workerStarted {
+            if hosting.isInUse {
+                hosting.reportLoading(of: task, attempt, on: worker, record.flags & Record.isLoading != 0)
+            }
             absorb(.attemptStarted(task, attempt: attempt.number, by: worker.handle))
             telemetry.feed?.started(task, attempt, on: worker.about.session, at: now)
         } else if record.flags & Record.lacksRoom != 0 {

@@ -60,6 +60,11 @@ extension WorkerLoop {
             absorb(.executorReady(process.index))
         case .report:
             let fields = try fields(record, of: process)
+            if let number = fields["loaded"]?.unsigned, let session = fields["session"]?.unsigned {
+                let function = LoadingAttempts.Function(
+                    session: SessionID(session), number: UInt32(truncatingIfNeeded: number))
+                return link.reportStarted(loading.noteLoaded(function, in: process))
+            }
             guard let field = fields["metrics"] ?? fields["direct"] else { return }
             if field.name == "direct" { process.takesDirectCalls = true }
             // They must not pile up without a scheduler. An older one reads the load from every report.

@@ -31,6 +31,8 @@ final class ExecutorProcess {
     var takesDirectCalls = false
     /// Whether the worker has warned that it drops the metrics of this process.
     var hasLostMetrics = false
+    /// See `LoadingAttempts.swift`.
+    var unloaded: Set<LoadingAttempts.Function> = []
     /// Why the executor cannot run tasks, as reported by itself.
     var failure: String?
     /// Whether it was told to end because the next attempt needs another process.

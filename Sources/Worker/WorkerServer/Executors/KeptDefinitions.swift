@@ -124,6 +124,7 @@ struct KeptDefinitions: ~Copyable {
             switch need {
             case .function(let row):
                 if row < functions.count { functions[Int(row)]?.write(to: &process.output) }
+                if row == function { LoadingAttempts.define(name(of: row), in: process) }
             case .setup(let session, let number):
                 // The initializers of an actor's callers must not change its process.
                 guard !isActorCall(), isWanted(rows.function(ofSetup: number, in: session), by: process.kind)
@@ -134,6 +135,11 @@ struct KeptDefinitions: ~Copyable {
         }
         needs.removeAll(keepingCapacity: true)
         if let row { Self.write(numbers, of: setups[Int(row)], to: process, folder: folder) }
+    }
+
+    func name(of function: FunctionRow) -> LoadingAttempts.Function {
+        let (session, number) = rows.id(of: function)
+        return LoadingAttempts.Function(session: session, number: number)
     }
 
     /// A Python executor gets the code first, so that no initializer imports an earlier version. An attempt

@@ -151,8 +151,8 @@ package final class SchedulerLink {
         write(.returned, CollectionOfOne(attempt), flags: flags)
     }
 
-    func reportStarted(_ attempts: some Collection<AttemptID>) {
-        if !attempts.isEmpty { write(.workerStarted, attempts, flags: 0) }
+    func reportStarted(_ attempts: some Collection<AttemptID>, flags: UInt8 = 0) {
+        if !attempts.isEmpty { write(.workerStarted, attempts, flags: flags) }
     }
 
     private func write(_ type: RecordType, _ attempts: some Collection<AttemptID>, flags: UInt8) {

@@ -89,6 +89,28 @@ extension HostRig {
         #expect(rig.unfinished.count == 1)
     }
 
+    @Test(arguments: ["is loaded", "ends", "has had its time"], [false, true])
+    func aTurnCountsOnceFromWhenTheAttempt(_ event: String, failsOver: Bool) throws {
+        let rate = twoASecond.merging(["rate_count": .int(1)]) { $1 }
+        for id in ["a", "b"] { try rig.enqueue(id, rate) }
+        func loads(until end: Microseconds) {
+            let task = rig.tasks[0]
+            rig.host.follower(of: task)?.attemptLoads(AttemptID(task: task, number: 1), until: end, rig.host)
+            rig.start(task)
+            rig.jump(to: rig.host.now)
+        }
+        loads(until: .max)
+        if failsOver { try rig.failOver(after: 0, fromSnapshot: true) }
+        if event == "has had its time" { loads(until: rig.host.now + hour) }
+        rig.pass(hour, endingTasks: false)
+        if event == "is loaded" { loads(until: rig.host.now) }
+        if event == "ends" { rig.succeed() }
+        rig.pass(second - 1, endingTasks: false)
+        #expect(rig.tasks.count == 1)
+        rig.pass(1, endingTasks: false)
+        #expect(rig.tasks.count == 2)
+    }
+
     @Test(arguments: [(KeptOutcome.Ending.crashed, 3), (.workerDied, 3), (.workerLeft, 21)])
     func lossesAreCountedThroughLeaders(ending: KeptOutcome.Ending, attempts: Int) throws {
         try rig.enqueue("a")

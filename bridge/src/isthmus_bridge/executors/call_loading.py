@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import struct
 from typing import TYPE_CHECKING, Any
 
+import _isthmus
 from isthmus_bridge import cancellation
 from isthmus_bridge.pickles.namespaces import loading
 from isthmus_bridge.runtime import stale_imports
@@ -15,6 +17,9 @@ if TYPE_CHECKING:
 
 __all__ = ["load_again", "load_call"]
 
+# An executable that was built from older sources lacks it.
+_report_loaded = getattr(_isthmus, "loaded", None)
+
 
 def load_call(
     functions: calls.Functions,
@@ -24,8 +29,16 @@ def load_call(
     dependencies: Sequence[calls.Payload],
 ) -> tuple[Any, Sequence[Any], dict[str, Any]]:
     """The function, the arguments and the keywords of a call."""
+    is_first = function and (session, function) not in functions.loaded
     call = functions.load(session, function) if function else None
-    carried, args, kwargs = calls.load_arguments(session, arguments, dependencies, with_callable=not function)
+    try:
+        carried, args, kwargs = calls.load_arguments(
+            session, arguments, dependencies, with_callable=not function
+        )
+    finally:
+        # The rate of a job counts from here. The arguments of a first call may import modules too.
+        if is_first and _report_loaded:
+            _report_loaded(struct.pack(">QQ", session, function))
     if loading.found:
         functions.share()
     return call if function else carried, args, kwargs

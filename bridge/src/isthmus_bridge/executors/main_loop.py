@@ -46,7 +46,7 @@ from isthmus_bridge.tasks.setup import Setups
 from isthmus_bridge.values.neutral import Packed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     from isthmus_bridge.executors.hosting.hosts import Host
 
@@ -142,10 +142,13 @@ class Executor:
                 continue
             try:
                 try:
-                    if function:
-                        call = loaded.get((session, function)) or self._load(session, function)
+                    if function and (call := loaded.get((session, function))) is not None:
                         loading.session = session
                         args, kwargs = loads(payload) if rest is None else load_linked(payload, rest)
+                    elif function:
+                        call, args, kwargs = load_call(
+                            self._functions, session, function, (calls.PICKLE, payload, ()), rest or ()
+                        )
                     else:
                         loading.session = session
                         call, args, kwargs = loads(payload) if rest is None else load_linked(payload, rest)
@@ -347,9 +350,6 @@ class Executor:
             raise
         except BaseException as error:
             return *load_again(self._functions, error, *parts), result_codec
-
-    def _load(self, session: int, function: int) -> Callable[..., Any]:
-        return self._functions.load(session, function)
 
     def _end_with_value(self, value: Any, call: Any, codec: int) -> None:
         """End the task with its return value."""
