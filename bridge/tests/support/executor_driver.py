@@ -28,6 +28,7 @@ ROOT = Path(__file__).resolve().parents[3]
 BRIDGE = ROOT / "bridge" / "src" / "isthmus_bridge"
 
 FINISHED, RETURNED, FUNCTION, ASSIGN, RETRACT, STOP, SETUP = 33, 35, 49, 50, 51, 52, 53
+REPORT = 36
 FORGET_SESSION, FORGET_FUNCTION, GREETING, READY, FAILED, SHUTDOWN = 54, 55, 64, 65, 66, 67
 DEVICES = 68
 PICKLE, NEUTRAL, RAW = 1, 2, 3
@@ -273,6 +274,8 @@ class Executor:
         for _ in range(count):
             (size,) = struct.unpack("<Q", self._take(8, timeout))
             attachments.append(self._segments.pop(0) if size >> 63 else self._take(size, timeout))
+        if kind == REPORT and "loaded" in _fields(body):
+            return self.receive(timeout)
         return kind, body, attachments
 
     def _take(self, count: int, timeout: float) -> bytes:
