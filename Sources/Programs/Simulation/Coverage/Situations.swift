@@ -31,6 +31,7 @@ enum ServiceSituation: UInt8, CaseIterable, BitwiseCopyable {
     case acknowledged, redelivered, deadLetter, served, queueFull, callCancelled, roomUsedUp
     case messageHeard, messageMissed, lockTaken, lockOfAttempt, counted, tickRan, tickSkipped, putAgain
     case taskRefused, snapshotCompared, jobRan, jobRetried, jobSnoozed, jobReplaced
+    case stepRan, stepReplayed, stepRetried, jobSuspended
     // From here on, they need faults.
     case callRepeated, streamRepeated, returnedAfterLoss, holdingLost, holderAdopted, taskStartedAgain
 }

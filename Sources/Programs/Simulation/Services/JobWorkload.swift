@@ -112,7 +112,7 @@ final class JobWorkload: ServiceWorkload {
         let id = change.name
         if change.kind == "hold" { heldUntil = change.numbers[0] }
         if change.kind == "unhold" { heldUntil = .min }
-        if change.kind == "job" { add(id, change) }
+        if change.kind == "job", UInt64(id) != nil { add(id, change) }
         guard var job = jobs[id] else { return }
         switch change.kind {
         case "run": run(&job, id, as: TaskID(session: change.numbers[0], sequence: change.numbers[1]))

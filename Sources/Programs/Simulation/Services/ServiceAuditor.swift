@@ -10,6 +10,7 @@
 // - Schedules: each tick is skipped or has one task. Runs overlap only if that is allowed.
 // - Jobs: a confirmed job ends once, as its task did. Keys are unique, and under one leader starts keep to
 //   their rate.
+// - Steps: one that has finished never runs again, and one that is not idempotent starts at most once.
 // - The service runner: snapshots and standbys agree with the leader. In the end each call is answered, and
 //   the counted memory is 0.
 

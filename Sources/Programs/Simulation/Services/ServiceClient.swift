@@ -81,12 +81,14 @@ final class ServiceClient: Client {
         world.note("\(call) gets \(reply.value.brief) \(reply.values.map(\.label))")
         answered = max(answered, reply.request)
         world.expect(
-            reply.values.isEmpty || call.record.verb == "result" || call.record.received < call.record.limit,
+            reply.values.isEmpty || ["result", "step", "step_result"].contains(call.record.verb)
+                || call.record.received < call.record.limit,
             "\(call) gets items without credit")
         call.record.received += reply.items
         if !reply.hasMore { open.remove(at: index).isOpen = false }
         switch reply.failure {
         case nil: break
+        case .invalid where call.mayBeOutdated, .cancelled where call.mayBeOutdated: break
         case .cancelled:
             world.count(service: .callCancelled)
             if !call.isCancelled { auditor.expectEnded(call, "\(call) is cancelled without a reason") }

@@ -17,6 +17,8 @@ protocol ServiceWorkload: AnyObject {
     func stored(_ change: Change, of service: String)
     /// A worker starts a task of any job. Returns whether it succeeds; nil if it is not of this workload.
     func starts(_ task: TaskID, argument: UInt64) -> Bool?
+    /// Returns whether it decides itself when and how this run ends.
+    func plays(_ run: Run, argument: UInt64) -> Bool
     /// The faults have ended.
     func collect(as user: ServiceUser)
     /// Describes what still has to happen; nil if nothing does.
@@ -29,6 +31,7 @@ extension ServiceWorkload {
     var world: World { owner.world }
     func stored(_ change: Change, of service: String) {}
     func starts(_ task: TaskID, argument: UInt64) -> Bool? { nil }
+    func plays(_ run: Run, argument: UInt64) -> Bool { false }
     func collect(as user: ServiceUser) {}
     var debt: String? { nil }
     func clear(as user: ServiceUser) {}
@@ -84,7 +87,7 @@ final class ServicesWorkload: Workload {
         world.run(for: .seconds(2))
         parts = [
             QueueWorkload(self), TopicWorkload(self), LockWorkload(self), CounterWorkload(self),
-            ScheduleWorkload(self), JobWorkload(self),
+            ScheduleWorkload(self), JobWorkload(self), StepWorkload(self),
         ]
         active = parts.filter { _ in world.random.happens(500) }
         for _ in 0..<world.random.number(5...25) { world.plan(within: world.setting.waveLength, addWork) }
@@ -117,7 +120,7 @@ final class ServicesWorkload: Workload {
         }
     }
 
-    private func anyClient() -> ServiceClient {
+    func anyClient() -> ServiceClient {
         let present = clients.filter { !$0.hasLeft }
         return present.count < 2 ? addClient() : world.random.element(of: present)
     }
@@ -134,6 +137,8 @@ final class ServicesWorkload: Workload {
     override func begin(_ run: Run) {
         let (attempt, succeeds) = auditor.starts(run)
         run.isStubborn = world.random.happens(300)
+        let argument = run.attempt.payloads[0].value?.number ?? 0
+        if parts.contains(where: { $0.plays(run, argument: argument) }) { return }
         run.after(world.upTo(world.setting.runTimeMax)) { [self] in
             if let delay = snoozes[run.id.task] { return run.snooze(for: delay) }
             run.finish(succeeds ? .value : .exception, .none, succeeds ? StoredValue(number: 0) : nil)

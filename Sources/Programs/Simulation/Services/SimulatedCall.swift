@@ -34,6 +34,8 @@ final class SimulatedCall: CustomStringConvertible {
     let owner: ServiceUser
     let onReply: (SimulatedCall, ServiceReply) -> Void
     var (isOpen, isCancelled) = (true, false)
+    /// Whether it names an attempt of a job, which may be over or cancelled when it arrives.
+    var mayBeOutdated = false
     /// How often its client had been given up when it was last sent.
     var losses = 0
 
