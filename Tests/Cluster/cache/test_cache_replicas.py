@@ -154,11 +154,16 @@ def test_a_worker_borrows_the_room_that_others_leave_and_gives_it_back(cluster, 
     eventually(lambda: len(cache.keys("other")) * 10_000 <= 4 * MEBIBYTE, "it is within its size")
 
 
-@pytest.mark.parametrize("other_bytes", [5_000, 400_000, 1_500_000])
-def test_a_large_value_in_use_outlasts_the_older_values_of_other_workers(cluster, other_bytes):
+@pytest.mark.parametrize(
+    ("other_bytes", "level", "replicas"),
+    [(5_000, "strong", 1), (400_000, "strong", 1), (1_500_000, "strong", 1), (400_000, "eventual", 2)],
+)
+def test_a_large_value_in_use_outlasts_the_older_values_of_other_workers(
+    cluster, other_bytes, level, replicas
+):
     cluster.scheduler()
     start_workers(cluster, *"abcdef")
-    cache = cluster.client().cache("c", max_bytes=8_000_000, replicas=1)
+    cache = cluster.client().cache("c", max_bytes=8_000_000, consistency=level, replicas=replicas)
     settle(cluster, 6, "c")
     computed = 0
     for turn in range(14):

@@ -44,7 +44,7 @@ def make(request, cluster, monkeypatch):
         cache.destroy()
 
 
-@pytest.mark.parametrize("level", ORDERED)
+@pytest.mark.parametrize("level", [*ORDERED, "eventual"])
 def test_the_time_left_is_read_and_renewed(make, level):
     cache = make(consistency=level)
     assert (cache.ttl("a"), cache.touch("a", 60), "a" in cache) == (0, False, False)
@@ -57,14 +57,6 @@ def test_the_time_left_is_read_and_renewed(make, level):
         assert (cache.ttl("a"), cache["a"]) == (None, value)
     cache.touch("a", 0.01)
     eventually(lambda: cache.get("a") is None, "it expires")
-
-
-def test_an_eventual_cache_tells_the_time_left_but_does_not_renew_it(make):
-    cache = make(consistency="eventual")
-    cache.put("a", 1, ttl=1000)
-    assert 500 < cache.ttl("a") <= 1000
-    with pytest.raises(isthmus.ServiceError, match="touch needs one order of writes"):
-        cache.touch("a", 60)
 
 
 def test_a_task_does_not_wait_for_a_node_that_is_refused_for_its_user(cluster, monkeypatch):

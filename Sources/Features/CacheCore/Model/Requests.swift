@@ -31,6 +31,10 @@ package struct CacheRequest: Sendable {
     /// nanoseconds that it has left, at least 2, or `Int64.max` for no limit. Earlier releases answer 1.
     package static let withTimeLeft: Int64 = 2
 
+    /// As the `number` of a `contains` of one key in an eventual cache: a key that exists gets the `ttl` of
+    /// the request, and the reply's number is 2. Earlier releases answer 1, and change nothing.
+    package static let withNewTime: Int64 = 3
+
     package var cache: CacheID
     package var client: UInt64
     /// Ascending for each client. A request that is repeated keeps its number.

@@ -74,7 +74,10 @@ extension Replica {
 
     mutating func reportTouches(_ world: inout Surroundings) {
         if backup.touched.isEmpty { return }
-        send(.touch(backup.touched.sorted()), to: placement.primary, &world)
+        let keys = backup.touched.sorted()
+        for node in isOrdered ? [placement.primary] : placement.members.filter({ $0 != world.me }) {
+            send(.touch(keys), to: node, &world)
+        }
         backup.touched = []
     }
 }

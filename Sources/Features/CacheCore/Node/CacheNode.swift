@@ -232,8 +232,7 @@ package struct CacheNode {
         renewal.caches = caches.map { cache in
             var state = Renewal.Cache(id: cache.map.id, version: cache.map.version)
             (state.figures.hits, state.figures.misses) = (cache.hits, cache.misses)
-            // The members of an eventual shard each evict by themselves, and none of them owns an entry.
-            if cache.map.settings.consistency != .eventual, let usedAt = cache.oldest?.usedAt {
+            if let usedAt = cache.oldest?.usedAt {
                 state.oldestAge = UInt64(max(1, (world.now - usedAt).nanoseconds))
             }
             for replica in cache.replicas {

@@ -56,8 +56,13 @@ extension Replica {
         defer { send(.reply(ticket: asker.ticket, reply), to: asker.node, &world) }
         guard placement.members.contains(world.me) else { return }
         prepare(for: request, &world)
+        if request.verb == .contains, request.number == CacheRequest.withNewTime {
+            reply = CacheReply(number: renew(request, &world) ? 2 : 0)
+            return
+        }
         guard request.verb.writes else {
             (reply, reply.seen) = read(request, now: world.now)
+            noteUses(of: request, &world)
             return allowCopy(for: Limits.cacheNearCopyTime, request, &reply, now: world.now)
         }
         let stamp = Stamp(time: request.seen, writer: request.client)
@@ -74,6 +79,30 @@ extension Replica {
         let before = table.count
         mergeAndPush(items, &world)
         if request.verb == .delete { reply.number = Int64(before - table.count) }
+    }
+
+    /// Gives an entry a new expiry, and returns whether it exists.
+    private mutating func renew(_ request: CacheRequest, _ world: inout Surroundings) -> Bool {
+        guard let key = request.items.first?.key, var item = table[key] else { return false }
+        // With the very next stamp, it loses against every later write, also one that has not arrived yet.
+        item.stamp.writer &+= 1
+        if item.stamp.writer == 0 { item.stamp.time += 1 }
+        item.expiry = request.expiry(now: world.now)
+        mergeAndPush([item], &world)
+        return true
+    }
+
+    /// Each member evicts for all, so each has to know what is read from the others.
+    private mutating func noteUses(of request: CacheRequest, _ world: inout Surroundings) {
+        guard placement.members.count > 1, !request.verb.concernsAllShards else { return }
+        var isLarge = false
+        for asked in request.items {
+            guard let bytes = table[asked.key]?.bytes else { continue }
+            if backup.touched.count < Limits.cacheTouchesMax { backup.touched.insert(asked.key) }
+            if bytes > settings.bytesMax / Limits.cacheExcessParts { isLarge = true }
+        }
+        // A few writes of such entries replace the whole cache, perhaps before the next sweep.
+        if isLarge { reportTouches(&world) }
     }
 
     mutating func mergeAndPush(_ items: [Item], _ world: inout Surroundings) {
@@ -167,7 +196,8 @@ extension Replica {
             let wanted = live.filter { isNews($0, isRemoval: false) }.map(\.key)
             send(.wanted(wanted, round: round), to: sender, &world)
         case .buckets, .wanted, .merged: continueRound(message.body, with: sender, &world)
-        case .request, .reply, .revoke, .revoked, .append, .reached, .copy, .copied, .shrink, .touch: return
+        case .touch(let keys): for key in keys { table.use(key, now: world.now) }
+        case .request, .reply, .revoke, .revoked, .append, .reached, .copy, .copied, .shrink: return
         }
     }
 

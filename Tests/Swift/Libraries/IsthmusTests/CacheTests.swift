@@ -53,6 +53,16 @@ import Testing
         try await cache.destroy()
     }
 
+    @Test func `An eventual cache renews the time left`() async throws {
+        let cache = try await SharedCluster.client.cache(uniqueName(), of: Int.self, consistency: .eventual)
+        #expect(try await !cache.touch("a", ttl: .seconds(60)))
+        try await cache.put("a", 7, ttl: .seconds(1_000))
+        #expect(try await cache.touch("a", ttl: nil))
+        #expect(try await cache.ttl("a") == nil)
+        #expect(try await cache.get("a") == 7)
+        try await cache.destroy()
+    }
+
     @Test func `Changes in one step lose nothing, and one caller computes`() async throws {
         let cache = try await SharedCluster.client.cache(uniqueName(), of: Int.self)
         try await withThrowingDiscardingTaskGroup { group in

@@ -134,10 +134,17 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
 
     /// Lets the key expire after `ttl` from now, or never for nil, and returns whether it exists.
     ///
-    /// The value is read and written back, unless it has changed meanwhile. An eventual cache refuses this.
+    /// The value is read and written back, unless it has changed meanwhile.
     @discardableResult public func touch(_ key: String, ttl: Duration?) async throws -> Bool {
-        try await requireOrder(for: "touch")
         let time = try Self.interval(ttl)
+        if try await link.memory().consistency == .eventual {
+            let reply = try await link.ask(.contains, [Item(try coding.key(key))]) {
+                $0.number = CacheRequest.withNewTime
+                $0.ttl = time
+            }
+            guard reply.number == 1 else { return reply.number > 0 }
+            throw ServiceError(.unsupported, "the worker that has \"\(key)\" cannot renew a ttl; update it")
+        }
         while true {
             let present = try await link.ask(.get, [Item(try coding.key(key))]) { $0.isFresh = true }
             if present.items.isEmpty { return false }

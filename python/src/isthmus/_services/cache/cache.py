@@ -279,7 +279,7 @@ class Cache(Generic[T]):
     def touch(self, key: str, ttl: Seconds | None) -> bool:
         """Let a key expire after `ttl` seconds from now, or never for None. Returns whether it exists.
 
-        The value is read and written back, unless it has changed meanwhile. An eventual cache refuses this.
+        The value is read and written back, unless it has changed meanwhile.
         """
         return run(self._touch(key, ttl))
 
@@ -288,8 +288,12 @@ class Cache(Generic[T]):
         return await run_async(self._touch(key, ttl))
 
     def _touch(self, key: str, ttl: Seconds | None) -> Steps[bool]:
-        self._require_order("touch")
         name, ttl_ns = encode_key(key), ttl_nanoseconds(ttl)
+        if self._link.memory.consistency == "eventual":
+            got = yield from self._link.request(units.CONTAINS, [(name, b"")], 0, units.WITH_NEW_TIME, ttl_ns)
+            if got.reply.number == 1:
+                raise ServiceError(f"the worker of {key!r} cannot renew a ttl; update it", "unsupported")
+            return got.reply.number > 0
         while True:
             present = (yield from self._link.request(units.GET, [(name, b"")], units.IS_FRESH)).reply
             if not present.items:

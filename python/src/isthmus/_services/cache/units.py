@@ -21,6 +21,8 @@ IS_REPEAT, IS_FRESH, KEEPS_COPY = 1, 2, 4
 WITH_LEASES: Final = 1
 #: As the number of a `CONTAINS`, it asks for the nanoseconds that a key has left. Earlier releases answer 1.
 WITH_TIME_LEFT: Final = 2
+#: As the number of a `CONTAINS`, it renews a key of an eventual cache. Earlier releases answer 1, not 2.
+WITH_NEW_TIME: Final = 3
 NO_TIME_LIMIT: Final = 2**63 - 1
 DONE, UNCERTAIN, TIMED_OUT, UNKNOWN_CACHE, UNSUPPORTED, TOO_LARGE, NOT_INTEGER, OVERFLOW = range(8)
 
