@@ -45,7 +45,7 @@ package struct CommandExecutor {
             case .forgetSession(let session): (definitions[session], broken[session]) = (nil, nil)
             case .forgetFunction(let session, let function): definitions[session]?[function] = nil
             case .devices(let list):
-                for name in ["CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"] {
+                for name in Invocation.deviceVariables {
                     environment = environment.filter { !$0.hasPrefix(name + "=") } + ["\(name)=\(list)"]
                 }
             case .hostEnds: preconditionFailure("this executor never begins to host")
@@ -97,8 +97,9 @@ package struct CommandExecutor {
             let call = try CommandCall(
                 attempt.arguments, dependencies: attempt.dependencies, in: attempt.record)
             let grace = Interval.milliseconds(Int64(assignment.graceMilliseconds))
-            switch try run(Invocation(definition, call, environment: environment), grace: grace) {
-            case .value(let value): try finish(value)
+            let invocation = try Invocation(definition, call, environment: environment)
+            switch try run(invocation, grace: grace) {
+            case .value(let value): try finish(value, detail: invocation.warning)
             case .stopped(let reason): channel.finish(reason.outcome)
             case .lost(let why): channel.finish(TaskOutcome(.lost, .executorCrashed, detail: why))
             }
@@ -175,12 +176,13 @@ package struct CommandExecutor {
         if driverExited == nil, !printed.isEmpty { StandardStream.output.write(printed) }
     }
 
-    private func finish(_ value: NeutralValue) throws(CommandProblem) {
+    private func finish(_ value: NeutralValue, detail: String) throws(CommandProblem) {
         guard let encoding = try? NeutralEncoding(value) else { throw .tooMuchOutput("the command") }
         if encoding.count >= Limits.sharedResultBytesMin, let segment = try? Self.segment(encoding) {
-            channel.finish(.neutral, value: segment)
+            channel.finish(.neutral, value: segment, detail: detail)
         } else {
-            channel.finish(TaskOutcome(.value, parts: [.init(.value, .neutral, encoding.joined())]))
+            let parts = [TaskOutcome.Part(.value, .neutral, encoding.joined())]
+            channel.finish(TaskOutcome(.value, detail: detail, parts: parts))
         }
     }
 

@@ -14,14 +14,21 @@ struct Invocation {
     private(set) var folder: [UInt8] = []
     private(set) var checksStatus = true
     private(set) var isText = false
+    /// For the client, if a setting has no effect.
+    private(set) var warning = ""
+    private let areDevicesAssigned: Bool
 
     /// By this variable the worker finds the processes that a killed executor has left behind.
     private static let mark = "ISTHMUS_EXECUTOR_LIFE"
+
+    /// The variables that select GPUs.
+    static let deviceVariables = ["CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"]
 
     var program: String { shown(words[0]) }
 
     init(_ definition: NeutralValue, _ call: CommandCall, environment: [String]) throws(CommandProblem) {
         self.environment = environment.map { Array($0.utf8) }
+        areDevicesAssigned = environment.contains("ISTHMUS_ASSIGNS_GPUS=1")
         var settings = call.keywords
         if case .map(let pairs) = definition {
             settings = pairs.filter { $0.key != .string("name") } + settings
@@ -61,6 +68,12 @@ struct Invocation {
         let name = try Self.word(pair.key, "the name of a variable")
         guard !name.isEmpty, !name.contains(UInt8(ascii: "=")), shown(name) != Self.mark else {
             throw .arguments("a command cannot set the variable \"\(shown(name))\"")
+        }
+        if areDevicesAssigned, Self.deviceVariables.contains(shown(name)) {
+            warning =
+                "warning: \(shown(name)) of a command has no effect on workers that offer GPUs: each task "
+                + "sees the GPUs that were assigned to it. Ask for them in the option `resources`"
+            return
         }
         let head = name + [UInt8(ascii: "=")]
         environment.removeAll { $0.starts(with: head) }

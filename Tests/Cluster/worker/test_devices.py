@@ -138,6 +138,10 @@ def test_the_env_of_a_client_does_not_override_the_assignment(
         view = client.options(resources={"gpu": gpus})
         assert view.submit(os.getenv, "CUDA_VISIBLE_DEVICES").result(60) == listed
     assert "CUDA_VISIBLE_DEVICES in env has no effect on workers that offer GPUs" in caplog.text
+    show = isthmus.command("printenv", "CUDA_VISIBLE_DEVICES", env={"CUDA_VISIBLE_DEVICES": "2,3"}, text=True)
+    for gpus, listed in [(0, "\n"), (1, "4\n")]:
+        assert client.options(resources={"gpu": gpus}).submit(show).result(60).stdout == listed
+    assert "CUDA_VISIBLE_DEVICES of a command has no effect" in caplog.text
 
 
 @pytest.mark.parametrize(

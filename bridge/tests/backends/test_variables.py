@@ -2,14 +2,19 @@
 
 import contextlib
 import os
+import threading
 
+import celery
 import pytest
 from backend_engines import FOREIGN, SECONDS
 from backend_tasks import function_of_main
 from kit.cluster import eventually, is_alive
 
 import isthmus
+from isthmus_bridge.backends import process_settings
 from isthmus_bridge.backends.own_processes import IDLE_DIGESTS_MAX
+from isthmus_bridge.runtime.engine_calls import EngineCall
+from isthmus_bridge.runtime.guests import warn_once
 
 SOURCE = """
 import importlib, os, pathlib, sys, time
@@ -38,6 +43,13 @@ def with_env(client, cluster, engine):
             return other.options(backend=engine.name, fallback=False)
 
         yield connect
+
+
+@pytest.fixture
+def log(caplog):
+    """It has also the warnings that this process has logged before."""
+    warn_once.cache_clear()
+    return caplog
 
 
 @pytest.fixture(scope="module")
@@ -72,7 +84,7 @@ def test_such_a_call_is_stopped_and_survives_a_crash(with_env, tmp_path):
 
 
 @pytest.mark.engines("dask")
-def test_such_a_call_still_has_its_worker_of_dask(with_env):
+def test_such_a_call_still_has_its_worker_of_dask(with_env, log):
     def nested():
         import distributed
 
@@ -81,13 +93,115 @@ def test_such_a_call_still_has_its_worker_of_dask(with_env):
             return distributed.get_worker().address in client.nthreads(), client.submit(abs, -2).result()
 
     assert with_env(DATABASE="production").submit(nested).result(SECONDS) == (True, 2)
+    assert "tasks that a call sends to Dask itself do not get the env" in log.text
+
+
+@pytest.mark.engines("ray")
+def test_the_tasks_that_a_call_starts_on_ray_have_its_env(with_env, folder):
+    def nested():
+        import ray
+
+        names = ray.remote(num_cpus=0)(lambda: (*read(folder)[:2], os.environ["PATH"].split(":")[0]))
+        return ray.get(names.remote())
+
+    value = "pa$$word of ${HOME} and $HOME"
+    view = with_env(DATABASE=value, PATH="/nowhere")
+    assert view.submit(nested).result(SECONDS) == (value, value, "/nowhere")
+    assert view.submit(os.getenv, "PATH").result(SECONDS) == "/nowhere"
+
+
+@pytest.mark.engines("celery")
+def test_a_client_is_told_that_tasks_of_celery_lack_its_env(with_env, log):
+    def nested():
+        celery.current_app.send_task("shop.add", (1, 2))
+
+    add = celery.signature("shop.add")
+    assert with_env().submit(add, 1, 2).result(SECONDS) == 3
+    assert "env" not in log.text
+    view = with_env(DATABASE="production")
+    assert view.submit(add, 1, 2).result(SECONDS) == 3
+    assert "a registered Celery task does not get the env of its client" in log.text
+    view.submit(nested).result(SECONDS)
+    assert "tasks that a call sends to Celery itself do not get the env" in log.text
+
+
+@pytest.mark.engines("celery", "dask", "ray")
+def test_an_env_does_not_override_the_gpu_of_the_engine(with_env, engine, log):
+    view = with_env(CUDA_VISIBLE_DEVICES="2,3", HIP_VISIBLE_DEVICES="2,3")
+    assert "CUDA_VISIBLE_DEVICES in env has no effect on workers that offer GPUs" in log.text
+    for name in ("CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"):
+        assert view.submit(os.getenv, name).result(SECONDS) != "2,3"
+    asking = view if engine.name == "celery" else view.options(resources={"gpu": 1})
+    assert asking.submit(os.getenv, "CUDA_VISIBLE_DEVICES").result(SECONDS) == "0"
+
+
+@pytest.mark.engines("dask", "ray")
+def test_an_idle_process_does_not_keep_the_gpu_from_the_next_call(with_env, engine, tmp_path):
+    def use_gpu():
+        """It keeps the device until its process ends. Ray may start the next call while that exits."""
+        import fcntl
+        import sys
+
+        if "held_device" not in vars(sys):
+            # Each worker of Dask has a GPU of its own.
+            name = os.getppid() if "distributed.worker" in sys.modules else "ray"
+            sys.held_device = os.open(tmp_path / str(name), os.O_CREAT | os.O_RDWR)
+            fcntl.flock(sys.held_device, fcntl.LOCK_EX)
+
+    # Two of these meet on one worker.
+    for name in "abc" if engine.name == "dask" else "ab":
+        with_env(OWNER=name).options(resources={"gpu": 1}).submit(use_gpu).result(SECONDS)
+
+
+@pytest.mark.engines("ray")
+def test_a_plain_function_with_a_gpu_ends_its_worker_of_ray(client):
+    asking = client.options(resources={"gpu": 1})
+    pid = asking.submit(os.getpid).result(SECONDS)
+    eventually(lambda: not is_alive(pid), "the worker ends", SECONDS)
+    keeping = asking.options(backend_options={"max_calls": 0})
+    pid = keeping.submit(os.getpid).result(SECONDS)
+    keeping.submit(abs, 1).result(SECONDS)
+    assert is_alive(pid)
+
+
+@pytest.mark.engines("dask")
+def test_a_driver_does_not_override_the_gpu_of_a_worker_of_dask(client, cluster, log):
+    def drive():
+        import dask
+        import distributed
+
+        found = [dask.delayed(os.getenv)("CUDA_VISIBLE_DEVICES").compute()]
+        os.environ["CUDA_VISIBLE_DEVICES"] = "2,3"
+        found.append(dask.delayed(os.getenv)("CUDA_VISIBLE_DEVICES").compute())
+        with distributed.Client() as own:
+            return [*found, own.submit(os.getenv, "CUDA_VISIBLE_DEVICES").result()]
+
+    with isthmus.Client(cluster.address) as other:
+        assert other.options(drives="dask").submit(drive).result(SECONDS) == ["0"] * 3
+        eventually(lambda: "see the GPUs that their worker of Dask was started with" in log.text, "it warns")
+
+
+def test_a_call_that_meets_the_change_of_another_has_a_warning():
+    first, second = (EngineCall((1, number, 1), is_repeated=False) for number in (1, 2))
+    keeper = type(process_settings.keeper)()
+
+    def beside():
+        keeper.begin(second, is_alone=False)
+        keeper.end(threading.get_ident())
+
+    with keeper:
+        keeper.begin(first, is_alone=False)
+        os.environ["DATABASE"] = "staging"
+        (thread := threading.Thread(target=beside)).start()
+        thread.join()
+        keeper.end(threading.get_ident())
+    assert (first.warning, "DATABASE" in os.environ) == ("", False)
+    assert "may have seen the environment" in second.warning
 
 
 @pytest.mark.engines("celery")
 def test_such_a_call_still_has_the_app_of_celery(with_env):
     def names():
-        import celery
-
         return list(celery.current_app.tasks)
 
     assert "shop.add" in with_env(DATABASE="production").submit(names).result(SECONDS)

@@ -26,6 +26,8 @@ from isthmus_bridge.engines.ray import local as ray_local
 from isthmus_bridge.engines.ray.backend import HEAD_ENVIRONMENT, RayBackend
 
 SECONDS = 60.0
+ASSIGNED = {"CUDA_VISIBLE_DEVICES": "0"}
+"""The GPU with which the workers of Dask and Celery start."""
 
 # Used for all Ray clusters of the tests. Ray reads these variables when it is imported.
 os.environ |= {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32), **ray_local.ENVIRONMENT}
@@ -180,7 +182,7 @@ class Dask(Engine):
         place = ("--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127.0.0.1:0")
         self.run("scheduler", *dask, "scheduler", "--port", str(self.port), *place)
         count = ("--nworkers", "2", "--nthreads", "1", "--resources", "GPU=1,licence=1")
-        self.run("worker", *dask, "worker", f"tcp://127.0.0.1:{self.port}", *count, *place)
+        self.run("worker", *dask, "worker", f"tcp://127.0.0.1:{self.port}", *count, *place, **ASSIGNED)
 
 
 class Ray(Engine):
@@ -281,7 +283,8 @@ class Celery(Engine):
         self.start_worker("worker", "-c", "2", "-I", "isthmus_task", "-Q", "celery,slow")
 
     def start_worker(self, name: str, *options: str) -> None:
-        self.run(name, sys.executable, "-m", "celery", "-A", self.module, "worker", "-n", name, *options)
+        command = (sys.executable, "-m", "celery", "-A", self.module, "worker", "-n", name, *options)
+        self.run(name, *command, **ASSIGNED)
 
     def start_redis(self) -> None:
         server = str(Path(sys.executable).with_name("redis-server"))

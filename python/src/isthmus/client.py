@@ -182,7 +182,7 @@ class Client(ClosableView):
         check_text("the name of a client", str(name))
         tenant = tenant_at(address)
         shipment = shipment_of(py_modules, working_dir, env, max_tasks_per_child, tenant, packages, project)
-        if address is not None:
+        if address is not None or backends:
             _arguments.warn_of_gpu_variables(env)
         cluster, folder = None, None
         loaded = read_keys(keys) if keys is not None else None

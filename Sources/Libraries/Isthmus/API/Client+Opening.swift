@@ -121,7 +121,7 @@ extension Client.Configuration {
     /// Reads the code, so that a mistake in it is found before a cluster is started.
     fileprivate func settings() throws(IsthmusError) -> ClientSettings {
         for name in ["CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"]
-        where address != nil && environment[name] != nil {
+        where (address != nil || !cluster.backends.isEmpty) && environment[name] != nil {
             let text =
                 "\(name) in `environment` has no effect on workers that offer GPUs: each task sees the GPUs "
                 + "that were assigned to it. Ask for them in the option `resources`"

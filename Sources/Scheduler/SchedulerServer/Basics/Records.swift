@@ -17,18 +17,21 @@ extension OutgoingLink {
         endRecord()
     }
 
-    /// Sends only the head of an outcome and its output, because the client will not request the value.
-    /// The flag says that the value is large, so that the client releases it sooner.
+    /// Sends only the head of an outcome, its output and its warning, because the client will not request the
+    /// value. The flag says that the value is large, so that the client releases it sooner.
     func writeHead(of outcome: StoredRecord, _ entry: TaskEntry, omitsValue: Bool) {
         var head = outcome.head()
         let printed =
             head.parts > 1
             ? outcome.parts { $0 == .standardOutput || $0 == .standardError || $0 == .log } : []
         head.parts = printed.count
-        head.detailCount = 0
+        let detail = head.detailCount > 0 ? outcome.detail() : ""
+        let warning = detail.hasPrefix("warning: ") ? detail : ""
+        head.detailCount = warning.utf8.count
         entry.complete(&head)
         beginRecord(.outcome, flags: omitsValue ? Record.valueIsLeft : 0)
         writer.outcomeHead(head)
+        if !warning.isEmpty { writer.text(warning) }
         append(printed, of: outcome)
         endRecord()
     }

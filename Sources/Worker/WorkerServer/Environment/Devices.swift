@@ -76,7 +76,7 @@ package enum Devices {
     /// The environment of an executor before its first attempt. It contains no devices, so that no task uses
     /// any without asking. HIP treats an empty list like a missing one, and -1 as no device.
     static let none = ["CUDA_VISIBLE_DEVICES=", "HIP_VISIBLE_DEVICES=-1"]
-    /// Tells a Python executor that the worker assigns devices, so that no client may choose them.
+    /// Tells an executor that the worker assigns devices, so that no client may choose them.
     static let assigned = "ISTHMUS_ASSIGNS_GPUS=1"
 
     static func isListed(_ variable: String) -> Bool {

@@ -19,11 +19,14 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import isthmus_bridge
 from isthmus_bridge.backends.variables import DIGEST
+from isthmus_bridge.base import gpus
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-__all__ = ["IMPORT_BRIDGE", "STOP_SIGNAL", "Child", "Process", "Request", "StartError", "bridge", "run"]
+__all__ = [
+    "IMPORT_BRIDGE", "STOP_SIGNAL", "Child", "Process", "Request", "StartError", "bridge", "run", "take_gpus",
+]  # fmt: skip
 
 IDLE_SECONDS: Final = 300.0
 """How long a process waits for another call. A new one has to repeat the imports and the initializer."""
@@ -104,6 +107,18 @@ class _Pool:
         self._lock = threading.Lock()
         self._entries: list[_Entry] = []
         self._is_watched = False
+        self._gpu_users: set[str] = set()
+        """The digests whose processes may hold a GPU."""
+
+    def take_gpus(self, digest: str) -> None:
+        """End the idle processes of other digests that may hold a GPU."""
+        with self._lock:
+            others = self._gpu_users - {digest}
+            ending = [one for one in self._entries if one.digest in others and not one.users]
+            self._entries = [one for one in self._entries if one not in ending]
+            self._gpu_users = {digest, *(one.digest for one in self._entries if one.digest in others)}
+        for one in ending:
+            one.process.end(EXIT_SECONDS)
 
     @contextlib.contextmanager
     def use(self, variables: dict[str, str], make: Callable[[dict[str, str]], Process]) -> Iterator[Process]:
@@ -113,7 +128,7 @@ class _Pool:
             free = (one for one in fitting if one.process.is_shared or not one.users)
             entry = next((one for one in free if one.process.is_usable()), None)
             if entry is None:
-                entry = _Entry(variables[DIGEST], make(variables))
+                entry = _Entry(variables[DIGEST], make(gpus.permitted(variables)))
                 self._entries.append(entry)
             entry.users += 1
             if not self._is_watched:
@@ -149,6 +164,11 @@ class _Pool:
 
 _pool: Final = _Pool()
 os.register_at_fork(after_in_child=_pool.forget)
+
+
+def take_gpus(variables: dict[str, str]) -> None:
+    """Calls with these variables are about to use a GPU, whose memory an idle process would keep."""
+    _pool.take_gpus(variables.get(DIGEST, ""))
 
 
 def run(

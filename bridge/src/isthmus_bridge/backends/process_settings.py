@@ -28,6 +28,11 @@ _LIMIT = (
     "a call has changed the environment, the working directory or another setting of a process that runs "
     f"several calls at once. That {ONLY_NATIVE}"
 )
+_WARNING = (
+    "a call may have seen the environment, the working directory or another setting as a different call in "
+    "its process has changed it. Run calls that change these on single-threaded workers of the engine, or "
+    'with backend="native"'
+)
 _EVENTS = frozenset({"os.chdir", "os.putenv", "os.unsetenv"})
 _ENVIRON = os.environ
 _VARIABLES: dict[bytes, bytes] = vars(_ENVIRON)["_data"]
@@ -151,6 +156,7 @@ class _Keeper:
                 sys.addaudithook(self._on_event)
             if self._is_spoilt:
                 call.limit = _LIMIT
+                call.warning = _WARNING
 
     def end(self, thread: int) -> None:
         """The call of this thread, if it has one, has ended or is abandoned."""
@@ -199,6 +205,8 @@ class _Keeper:
         self._is_spoilt = True
         for call in self._calls.values():
             call.limit = call.limit or _LIMIT
+            if len(self._calls) > 1:
+                call.warning = _WARNING
 
     def _on_event(self, event: str, _arguments: tuple[Any, ...]) -> None:
         # In a forked child, the lock may be held for ever.

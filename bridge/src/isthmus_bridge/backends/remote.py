@@ -24,7 +24,7 @@ from isthmus_bridge.backends.sessions import sessions
 from isthmus_bridge.base.limits import INLINE_BYTES_MAX
 from isthmus_bridge.cancellation import CANCELLED, TIMED_OUT, TaskCancelled
 from isthmus_bridge.pickles.namespaces import loading
-from isthmus_bridge.runtime import engine_calls
+from isthmus_bridge.runtime import engine_calls, guests
 from isthmus_bridge.tasks import calls, references, results
 from isthmus_bridge.tasks.metric_reports import REPORT_PART, reporter
 
@@ -451,6 +451,8 @@ def _with_metrics(result: Result) -> Result:
 
 
 def _with_limit(result: Result, here: engine_calls.EngineCall) -> Result:
+    if here.warning and result.status == base.VALUE:
+        result = result._replace(detail=guests.WARNING + here.warning)
     if not here.limit or result.status in (base.CANCELLED, base.TIMED_OUT):
         return result
     if here.is_repeated:

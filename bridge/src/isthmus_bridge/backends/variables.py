@@ -11,6 +11,7 @@ import hashlib
 import os
 from typing import TYPE_CHECKING, Final
 
+from isthmus_bridge.runtime import engine_calls
 from isthmus_bridge.runtime.log_records import LEVEL_VARIABLE
 from isthmus_bridge.tasks.calls import ArgumentsError, load_arguments
 from isthmus_bridge.tasks.setup import is_shipment
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
     from isthmus_bridge.backends.base import Setup
 
-__all__ = ["DIGEST", "are_here", "of_session"]
+__all__ = ["DIGEST", "are_here", "of_session", "warn_of_nested"]
 
 DIGEST: Final = "ISTHMUS_ENV_DIGEST"
 _SHIPMENTS_MAX: Final = 256
@@ -28,7 +29,7 @@ _SHIPMENTS_MAX: Final = 256
 _SHIPMENT_BYTES_MAX: Final = 1 << 20
 """A larger setup is not kept."""
 _SALT: Final = os.urandom(16)
-"""Ray shows the digest to its other users, who must not be able to test guesses of a password with it."""
+"""Whoever sees only the digest must not be able to test guesses of a password with it."""
 
 
 def of_session(setups: Sequence[Setup]) -> dict[str, str]:
@@ -51,6 +52,14 @@ def of_session(setups: Sequence[Setup]) -> dict[str, str]:
 def are_here(variables: dict[str, str]) -> bool:
     """Whether this process may run calls with this result of `of_session`."""
     return not variables or os.environ.get(DIGEST) == variables[DIGEST]
+
+
+def warn_of_nested(engine: str) -> None:
+    """The running call, whose client has an `env`, may send tasks to its engine."""
+    engine_calls.warn(
+        f"tasks that a call sends to {engine} itself do not get the env of its client, but run with the "
+        f"variables of {engine}'s workers. Pass the values as arguments"
+    )
 
 
 def _env(codec: int, data: bytes, has_callable: bool) -> dict[str, str]:

@@ -20,13 +20,16 @@ _IS_WORKER_ASSIGNING: Final = os.environ.get("ISTHMUS_ASSIGNS_GPUS") == "1"
 
 def permitted(variables: Mapping[str, str]) -> dict[str, str]:
     """The variables that a program may set in this process."""
-    if variables.keys().isdisjoint(VARIABLES) or not (_IS_WORKER_ASSIGNING or _has_gpus_of_ray()):
+    if variables.keys().isdisjoint(VARIABLES) or not (_IS_WORKER_ASSIGNING or _is_engine_assigning()):
         return dict(variables)
     return {name: value for name, value in variables.items() if name not in VARIABLES}
 
 
-def _has_gpus_of_ray() -> bool:
-    ray = sys.modules.get("ray")
-    if ray is None or "_isthmus" in sys.modules or not ray.is_initialized():
+def _is_engine_assigning() -> bool:
+    if "_isthmus" in sys.modules:
         return False
-    return bool(ray.get_runtime_context().get_accelerator_ids().get("GPU"))
+    ray = sys.modules.get("ray")
+    if ray is not None and ray.is_initialized():
+        return bool(ray.cluster_resources().get("GPU"))
+    # The workers of other engines get their GPUs when they are started, as from dask-cuda or Slurm.
+    return any(name in os.environ for name in VARIABLES)

@@ -21,6 +21,7 @@ __all__ = [
     "forget_thread",
     "pass_breakpoints",
     "require_native",
+    "warn",
 ]
 
 ONLY_NATIVE = (
@@ -39,13 +40,15 @@ class _Moved(BaseException):
 class EngineCall:
     """A context manager around one call. `is_repeated` says whether it can start again on another backend."""
 
-    __slots__ = ("_pid", "_thread", "_token", "attempt", "is_repeated", "limit")
+    __slots__ = ("_pid", "_thread", "_token", "attempt", "is_repeated", "limit", "warning")
 
     def __init__(self, attempt: tuple[int, int, int], *, is_repeated: bool) -> None:
         self.attempt = attempt
         self.is_repeated = is_repeated
         self.limit = ""
         """What the call has asked for in vain. It is noted here because the task may catch any exception."""
+        self.warning = ""
+        """What its client logs with its value."""
 
     def __enter__(self) -> None:
         self._pid, self._thread = os.getpid(), threading.get_ident()
@@ -93,6 +96,14 @@ def _candidates() -> list[EngineCall]:
     """The calls that this code may belong to. A thread that a task has started does not know its call."""
     own, running = _own.get(), list(_running.values())
     return [own] if own is not None and own in running else running
+
+
+def warn(text: str) -> bool:
+    """Give the running call a warning for its client. Returns false outside of a call on an engine."""
+    calls = _candidates()
+    for call in calls:
+        call.warning = text
+    return bool(calls)
 
 
 def attempt() -> tuple[int, int, int] | None:

@@ -12,7 +12,7 @@ import threading
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from isthmus_bridge.runtime import shown
+from isthmus_bridge.runtime import engine_calls, shown
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -41,6 +41,8 @@ def warn_client(text: str) -> None:
     import logging
 
     logging.getLogger("isthmus").warning("%s", text)
+    if engine_calls.warn(text):
+        return
     guest = running()
     if guest is None:
         _unsent.append(text)

@@ -107,7 +107,7 @@ def checked_times(timeout: object, lease: object) -> tuple[Timeout, float | None
 
 
 def warn_of_gpu_variables(env: Mapping[str, str] | None) -> None:
-    """Only a running cluster can have workers that offer GPUs."""
+    """Only a running cluster or an engine can have workers that offer GPUs."""
     for name in gpus.VARIABLES:
         if env and name in env:
             logging.getLogger("isthmus").warning(

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import importlib
 import os
+import sys
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -11,8 +14,10 @@ import numpy as np
 import pytest
 import scipy.sparse
 import xarray
+from kit.cluster import eventually
 
 from isthmus import Client
+from isthmus_bridge.runtime.guests import warn_once
 
 
 class WholeFile:
@@ -105,3 +110,104 @@ def test_an_object_around_a_mapped_file_is_filled(cluster: Client, tmp_path: Pat
     target: Any = xarray.DataArray(mapped)
     da.store(da.ones(4, chunks=2), target, scheduler=cluster)
     assert mapped.all()
+
+
+SINKS = """
+import os, threading
+import numpy as np
+
+WHOLE, TOTAL, WRITES = np.zeros(4), 0, 0
+
+class Global:
+    def __setitem__(self, index, part):
+        WHOLE[index] = part
+
+class Registry:
+    def __init__(self):
+        self.lock, self.parts = threading.Lock(), []
+
+registry = Registry()
+
+def keep(part):
+    with registry.lock:
+        registry.parts.append(part)
+
+class Helped:
+    def __setitem__(self, index, part):
+        self.keep(part)
+
+    def keep(self, part):
+        keep(part)
+
+class Attribute:
+    whole = np.zeros(4)
+
+    def __setitem__(self, index, part):
+        self.whole[index] = part
+
+class Single:
+    def __init__(self):
+        self.values = np.zeros(4)
+
+    def __setitem__(self, index, part):
+        self.values[index] = part
+
+    def __reduce__(self):
+        return "single"
+
+single = Single()
+
+class Summing:
+    def __setitem__(self, index, part):
+        global TOTAL
+        TOTAL += int(part.sum())
+
+class Counting:
+    def __init__(self, path):
+        self.path = path
+
+    def __setitem__(self, index, part):
+        global WRITES
+        WRITES += 1
+        with open(self.path, "ab") as file:
+            file.write(part.tobytes())
+"""
+
+
+@pytest.fixture(scope="module")
+def sinks(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Any, Client]]:
+    """A module of targets, and a client whose workers import it."""
+    folder = tmp_path_factory.mktemp("sinks")
+    (folder / "store_sinks.py").write_text(SINKS)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(folder)
+        module = importlib.import_module("store_sinks")
+        with Client(slots=1, py_modules=[module]) as client:
+            yield module, client
+    del sys.modules["store_sinks"]
+
+
+@pytest.mark.parametrize("name", ["Global", "Helped", "Attribute", "Single"])
+def test_a_target_that_fills_a_global_of_its_module_is_refused(sinks: tuple[Any, Client], name: str) -> None:
+    module, client = sinks
+    target = module.single if name == "Single" else getattr(module, name)()
+    # The second time, the executor's copy has the values already.
+    for _ in range(2):
+        with pytest.raises(ValueError, match=f"cannot fill this {name}"):
+            da.store(da.ones(4, chunks=4), target, scheduler=client)
+
+
+def test_a_doubtful_store_warns_in_the_program(
+    sinks: tuple[Any, Client], tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    module, client = sinks
+    warn_once.cache_clear()
+    da.store(da.ones(4, chunks=2), module.Counting(tmp_path / "a"), scheduler=client)
+    assert np.fromfile(tmp_path / "a").tolist() == [1] * 4
+    da.store(da.ones(4, chunks=2), module.Summing(), scheduler=client)
+    eventually(lambda: "own copy of store_sinks.TOTAL" in caplog.text, "it warns of the global")
+    assert "WRITES" not in caplog.text
+    da.store(da.ones(4, chunks=2), np.zeros(4), return_stored=True, scheduler=client)
+    eventually(
+        lambda: "Only the array that it returns has the values" in caplog.text, "it warns of the array"
+    )

@@ -30,7 +30,7 @@ from celery.exceptions import (
 )
 from redis import RedisError
 
-from isthmus_bridge.backends import base
+from isthmus_bridge.backends import base, variables
 from isthmus_bridge.backends.base import Call, CallId, Outcome
 from isthmus_bridge.backends.grouping import AHEAD_SECONDS
 from isthmus_bridge.base.released_names import keep_released_names
@@ -45,6 +45,7 @@ from isthmus_bridge.engines.celery.task import (
     SENT,
     exchange_state,
 )
+from isthmus_bridge.runtime.guests import WARNING
 from isthmus_bridge.tasks import results
 
 if TYPE_CHECKING:
@@ -56,6 +57,10 @@ __all__ = ["RegisteredTasks"]
 
 RATE_SECONDS = 1.0
 """The tasks that ended within this time tell how many the workers will need next."""
+_WITHOUT_ENV = (
+    f"{WARNING}a registered Celery task does not get the env of its client, but runs with the variables of "
+    "Celery's worker. Pass the values as arguments, or submit a plain function that calls the task's body"
+)
 
 
 class _Backend(Protocol):
@@ -352,8 +357,9 @@ class RegisteredTasks:
             self._unsent.pop(key, None)
             self._canvases.pop(key, None)
             self._result_ids.pop(key, None)
-            if self.calls.pop(key, None) is not None:
-                found.append(outcome)
+            if (call := self.calls.pop(key, None)) is not None:
+                lacks_env = outcome.status == base.VALUE and variables.of_session(call.setups)
+                found.append(outcome._replace(detail=_WITHOUT_ENV) if lacks_env else outcome)
                 self._end_times.append(time.monotonic())
         self._send_more()
         return found

@@ -15,14 +15,17 @@ from typing import TYPE_CHECKING, Any, Final
 import distributed
 from distributed.utils import thread_state
 
-from isthmus_bridge.backends import own_processes
+from isthmus_bridge.backends import own_processes, remote
+from isthmus_bridge.backends.variables import warn_of_nested
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["Process"]
+__all__ = ["Process", "run_here"]
 
-_REMOTE: Final = "__import__('importlib').import_module('isthmus_bridge.backends.remote')"
+_MODULE: Final = f"__import__('importlib').import_module('{__name__}')"
+_END_SECONDS: Final = 10.0
+"""Longer than the plugin's grace period. It only passes if the worker's event loop has stopped."""
 
 
 class Process:
@@ -61,13 +64,13 @@ class Process:
 
     def start(self, request: own_processes.Request) -> Callable[[float], Any]:
         """See `own_processes.Process`."""
-        expression = f"{_REMOTE}.run(request[0], request[1], **request[2])"
+        expression = f"{_MODULE}.run_here(*request)"
         future = self._submit(self._evaluate(thread_state.key, expression, request=request))
         return lambda seconds: future.result() if concurrent.futures.wait([future], seconds).done else None
 
     def order(self, name: str, waiting: list[int], running: list[int]) -> None:
         """See `own_processes.Process`."""
-        self._submit(self._evaluate(None, f"{_REMOTE}.order(*order)", order=(name, waiting, running)))
+        self._submit(self._evaluate(None, f"{_MODULE}.remote.order(*order)", order=(name, waiting, running)))
 
     def is_usable(self) -> bool:
         """A process that has died is replaced by the next call."""
@@ -76,7 +79,14 @@ class Process:
     def end(self, seconds: float) -> None:  # noqa: ARG002 - the plugin has its own grace period
         """See `own_processes.Process`."""
         with contextlib.suppress(RuntimeError):
-            self._submit(self._plugin.teardown(self._worker))
+            # Its GPUs are only free when it has ended.
+            concurrent.futures.wait([self._submit(self._plugin.teardown(self._worker))], _END_SECONDS)
+
+
+def run_here(name: str, packed: remote.Packed, how: dict[str, Any]) -> remote.Packed:
+    """Run a group of calls. This is called in the process itself."""
+    distributed.get_worker().on_client = lambda: warn_of_nested("Dask")
+    return remote.run(name, packed, **how)
 
 
 def _write(descriptor: int, text: str) -> None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 from isthmus_bridge.base import client_features
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.engines.dask.driver import targets
-from isthmus_bridge.runtime import engine_calls
+from isthmus_bridge.runtime import engine_calls, guests
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -43,7 +43,7 @@ def store(how: Exclusion, lock: Any, function: Callable[..., Any], /, *args: Any
     if isinstance(lock, str) and targets.is_mapped(args[1]):
         # The parts of a mapped file can be written at the same time.
         lock = None
-    return call(how, lock, targets.store, function, *args, **kwargs)
+    return call(how, lock, targets.store_warning, guests.warn_client, function, *args, **kwargs)
 
 
 def _is_on_dask() -> bool:

@@ -26,8 +26,7 @@ from isthmus_bridge.backends.base import BackendError, Call, Options
 from isthmus_bridge.backends.carrying import carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
-from isthmus_bridge.backends.variables import DIGEST
-from isthmus_bridge.engines.ray import environments, errors, local, probe, task
+from isthmus_bridge.engines.ray import environments, errors, local, probe, task, variables
 from isthmus_bridge.engines.ray.driver import adapter
 from isthmus_bridge.engines.ray.head import HEAD_ENVIRONMENT, UV_RUN, Head
 from isthmus_bridge.engines.ray.local import MODE
@@ -257,12 +256,12 @@ class RayBackend(GroupingBackend):
         except Exception as error:
             raise BackendError(f"Ray refuses its options: {errors.summary(error)}") from error
 
-    def _with(self, options: Options, digest: str = "") -> Any:
+    def _with(self, options: Options, env: dict[str, str] | None = None) -> Any:
         """The remote function for calls with these options, which replace those of the address.
 
-        Ray keeps other workers for each `runtime_env`, and so for each `digest` of a client's `env`.
+        Ray keeps other workers for each `runtime_env`, and so for each `env` of a client.
         """
-        if not options.resources and not options.engine_json and not digest:
+        if not options.resources and not options.engine_json and not env and not self._how.get("num_gpus"):
             return self._run
         asked = dict(options.resources)
         how: dict[str, Any] = {
@@ -270,11 +269,12 @@ class RayBackend(GroupingBackend):
         }
         how["resources"] = self._how.get("resources", {}) | asked
         how = self._how | how | options.engine()
-        if digest:
+        if env:
             environment = how.get("runtime_env") or {}
-            marked = (environment.get("env_vars") or {}) | {DIGEST: digest}
+            marked = (environment.get("env_vars") or {}) | variables.of_client(env)
             how["runtime_env"] = environment | {"env_vars": marked}
-        most = how.pop("max_calls", 0)
+        # A worker keeps the memory of a GPU until it ends. Ray has the same default for its own functions.
+        most = how.pop("max_calls", 1 if how.get("num_gpus") else 0)
         return (self._with_max_calls(most) if most else self._function).options(**how)
 
     def _goes_alone(self, call: Call) -> bool:
@@ -324,7 +324,7 @@ class RayBackend(GroupingBackend):
         prefix = key_prefix(group.name)
         self._key_prefixes[prefix] = None
         arguments = (self._package, (signal.SIGINT,), begun_seconds, group.name, prefix, data, origins)
-        function = self._with(group.options, group.variables.get(DIGEST, ""))
+        function = self._with(group.options, group.variables)
         group.handle = function.remote(*arguments, group.replies, *buffers)
         group.handle.future().add_done_callback(partial(self._done, group.name))
 

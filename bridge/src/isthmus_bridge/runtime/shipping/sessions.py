@@ -169,15 +169,17 @@ def set_up(
     tenant.restarts |= {pair[0]: pair[1] for pair in inherited} | {tenant.session: restart}
 
 
-def _set_up_engine(has_code: bool, env: Mapping[str, str] | None) -> None:
+def _set_up_engine(has_code: bool, env: dict[str, str]) -> None:
     """The processes of an engine are not ours to replace, and run the calls of several sessions at once."""
     if has_code:
         raise RuntimeError(
             "packages, py_modules and working_dir work only on the workers of Isthmus, and this task runs "
             'on an engine: submit it with backend="native", or install the code there'
         )
+    # Only executors read it.
+    env.pop(LEVEL_VARIABLE, None)
     # The process has mostly started with them. Setting one again would count as a change for its other calls.
-    os.environ.update({name: value for name, value in (env or {}).items() if os.environ.get(name) != value})
+    os.environ.update({name: value for name, value in env.items() if os.environ.get(name) != value})
 
 
 keep_released_names(__name__)

@@ -37,6 +37,7 @@ def task(
     remote, given = _opened(remote, "func_cls")
     body = Body(RAY.function_of(remote), *args, **kwargs)
     # Ray makes it 1 for a function with GPUs, so that its process frees them.
+    keeps_worker = {"max_calls": 0} if given.get("max_calls") == 0 else {}
     body.max_calls = given.pop("max_calls", 0)
     # One future has all values.
     given.pop("num_returns", None)
@@ -51,7 +52,7 @@ def task(
     if not why:
         asked = tied_to("ray", asked)
         for_ray = {"runtime_env": dict(given.pop("runtime_env", {})), "max_calls": body.max_calls}
-        if for_ray := {name: value for name, value in for_ray.items() if value}:
+        if for_ray := {name: value for name, value in for_ray.items() if value} | keeps_worker:
             asked = replace(asked, backend_options=for_ray | json.loads(asked.backend_options or "{}"))
     elif given.get("runtime_env") and asked.is_concurrent:
         raise ValueError(

@@ -8,8 +8,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+from isthmus_bridge.runtime.guests import WARNING, warn_once
+
 from ..._protocol import wire
-from ..._values.outcomes import choices
+from ..._values.outcomes import RawOutcome, choices, decode
 from ...future import Future
 from ..ledger import Ledger
 from ..task_table import label_of
@@ -61,6 +63,13 @@ class Fallbacks:
         """Log other warnings in the same way."""
         for text in texts:
             self._later(partial(_logger.warning, "%s", text))
+
+    def warn_if_quiet(self, head: wire.OutcomeHead, raw: RawOutcome) -> None:
+        """Log the warning of an outcome without its value, such as an inner node's. Nobody may read it."""
+        if head.status or not head.detail.startswith(WARNING):
+            return
+        if all(kind != wire.PART_VALUE for kind, _ in decode(raw)[1]):
+            self._later(partial(warn_once, head.detail))
 
     def _fell_back(self, requested: str, future: Future[Any], head: wire.OutcomeHead) -> None:
         if requested in self._unavailable or future.sequence <= self._returned.get(requested, 0):

@@ -203,6 +203,7 @@ class Receiver:
             return
         if head.choice in ledger.noted_choices:
             self._fallbacks.note(future, head)
+        self._fallbacks.warn_if_quiet(head, raw)
         if is_left:
             self._unfetched.add(future)
             if has_callbacks(future):

@@ -52,7 +52,7 @@ from isthmus_bridge.engines.dask.driver.copies import Copies
 from isthmus_bridge.engines.dask.driver.link import Link, separate_futures
 from isthmus_bridge.engines.dask.driver.stand_in import Worker, WorkerLog
 from isthmus_bridge.engines.dask.driver.values import PRIVATE, libraries, seal, separate_tokens
-from isthmus_bridge.engines.dask.driver.worker import GRACE_SECONDS, moved
+from isthmus_bridge.engines.dask.driver.worker import GRACE_SECONDS, KEEPS_DEVICES, moved
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -106,6 +106,8 @@ class _Process:
         self._tasks = ThreadPoolExecutor(facts["threads"], thread_name_prefix="Dask-Default-Threads")
         self._actors = ThreadPoolExecutor(1, thread_name_prefix="Dask-Actor-Threads")
         self._busy: set[int] = set()
+        self._devices: list[str] = facts["devices"]
+        """The variables by which the worker has got its GPUs."""
         self._moves: dict[str, str] = facts["moves"]
         self._copies = Copies(list(self._moves.values()) if facts["has_driver"] else [])
         self._settings: Any = None
@@ -200,7 +202,10 @@ class _Process:
             return
         self._settings = variables, folder = settings
         for name, text in variables.items():
-            os.environ.pop(name, None) if text is None else os.environ.update({name: text})
+            if name not in self._devices:
+                os.environ.pop(name, None) if text is None else os.environ.update({name: text})
+            elif text != os.environ.get(name):
+                sys.stderr.write(KEEPS_DEVICES)
         if os.path.isdir(folder := moved(folder, self._moves)):
             os.chdir(folder)
 

@@ -32,18 +32,12 @@ from typing import Any, Final
 from isthmus_bridge.drivers import current, limits, run_folder
 from isthmus_bridge.engines.ray.driver.startup import sitecustomize as startup
 from isthmus_bridge.engines.ray.private_names import RAY
+from isthmus_bridge.engines.ray.variables import OF_DEVICES, literal
 from isthmus_bridge.runtime import path_order
 
 __all__ = ["runtime_env"]
 
 _OF_THE_DRIVER: Final = frozenset({"PYTHONPATH", "RAY_ADDRESS", "RAY_CLIENT_MODE"})
-_OF_DEVICES: Final = frozenset({
-    "ASCEND_RT_VISIBLE_DEVICES", "CUDA_VISIBLE_DEVICES", "HABANA_VISIBLE_MODULES", "HIP_VISIBLE_DEVICES",
-    "NEURON_RT_VISIBLE_CORES", "ONEAPI_DEVICE_SELECTOR", "ROCR_VISIBLE_DEVICES", "TPU_VISIBLE_CHIPS",
-})  # fmt: skip
-"""Ray sets these to the devices that it assigns. In a `runtime_env`, they would override that."""
-_DOLLAR: Final = "$${ISTHMUS_NEVER_SET}"
-"""Ray expands the variables in a value, and then drops the unknown ones. That leaves a plain `$` of this."""
 
 
 def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -> dict[str, Any]:
@@ -54,7 +48,7 @@ def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -
         for name, value in current.changed_variables().items()
         if name not in _OF_THE_DRIVER
     }
-    for name in sorted(variables.keys() & _OF_DEVICES):
+    for name in sorted(variables.keys() & OF_DEVICES):
         del variables[name]
         warnings.warn(
             f"{name} applies only to this driver. Tasks and actors see the devices that Ray assigns to them, "
@@ -66,7 +60,7 @@ def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -
     plain = {name: value for name, value in own.items() if isinstance(value, str) and "$" not in value}
     known = {name: value for name, value in variables.items() if name not in own} | plain
     run = _description(shipped, known) | {"keeps_copy": bool(given.get("working_dir"))}
-    escaped = {name: value.replace("$", _DOLLAR) for name, value in variables.items()}
+    escaped = {name: literal(value) for name, value in variables.items()}
     if given.get("image_uri") or given.get("container"):
         if shipped.working_dir or shipped.modules:
             warnings.warn(
@@ -78,7 +72,7 @@ def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -
         return given | {
             "env_vars": {name: one for name, one in escaped.items() if one != startup.UNSET} | own
         }
-    escaped[startup.RUN + current.name()] = json.dumps(run).replace("$", _DOLLAR)
+    escaped[startup.RUN + current.name()] = literal(json.dumps(run))
     # A task may replace either this or the working_dir, so both have the module.
     modules = [*(given.get("py_modules") or ()), startup.__file__]
     found = given | {"env_vars": escaped | own, "py_modules": modules}
