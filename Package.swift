@@ -320,7 +320,7 @@ folder(
             "LocalCluster",
             [
                 "SchedulerServer", "WorkerServer", "Broker", "CacheService", "CacheServer", "UserMetrics",
-                "MetricStore", "ObjectStore", "SessionTransport", "TaskModel", "ZeroMQ", "Posix",
+                "MetricStore", "ObjectStore", "SessionTransport", "Services", "TaskModel", "ZeroMQ", "Posix",
                 argumentParser, logging, coreMetrics, lifecycle, signals,
             ]),
         ours("IsthmusLifecycle", ["Isthmus", logging, lifecycle]),
@@ -331,7 +331,7 @@ folder(
             "IsthmusEmbedded",
             [
                 "Isthmus", "IsthmusLifecycle", "LocalCluster", "ExecutorProgram", "CEmbedded", "TaskModel",
-                "PlainControl", "SchedulerServer", "Posix", argumentParser, logging, lifecycle,
+                "PlainControl", "SchedulerServer", "StateStore", "Posix", argumentParser, logging, lifecycle,
             ]),
     ])
 

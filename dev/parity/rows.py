@@ -88,6 +88,12 @@ ROWS: dict[str, list[Row]] = {
             "Client.durability",
             "Client.durability; Client.makeEmbedded(durability); Client.Durability*",
         ),
+        Row("a state folder", "Client(state)", "Client.makeEmbedded(state)"),
+        Row(
+            "time for running jobs at the end",
+            "Client(shutdown_grace)",
+            "Client.Configuration.Cluster.shutdownGrace",
+        ),
         Row("waiting until tasks are accepted", "Client.flush; Client.flush(timeout)", "Client.flush"),
         Row(
             "batches",

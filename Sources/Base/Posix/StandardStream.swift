@@ -94,10 +94,11 @@ package enum StandardStream: Int32, Sendable {
     }
 
     /// Blocks until the other side has closed the stream. Input is discarded.
-    package func waitForEnd() {
+    package func waitForEnd(taking take: (ArraySlice<UInt8>) -> Void = { _ in }) {
         var buffer = [UInt8](repeating: 0, count: 256)
         while true {
             let count = unsafe read(rawValue, &buffer, buffer.count)
+            if count > 0 { take(buffer[..<count]) }
             if count > 0 || (count < 0 && errno == EINTR) { continue }
             if count < 0 && errno == EAGAIN {
                 var entry = pollfd(fd: rawValue, events: Int16(POLLIN), revents: 0)

@@ -52,6 +52,7 @@ public func isthmusBeforeMain() {
 
 /// `isthmus up --embedded`, without the parts that need gRPC, NIO or libcrypto.
 private struct BuiltInUp: AsyncParsableCommand {
+    @Option var state: String?
     @OptionGroup var scheduler: SchedulerOptions
     @OptionGroup var worker: WorkerOptions
     @OptionGroup var store: StoreOptions
@@ -60,7 +61,7 @@ private struct BuiltInUp: AsyncParsableCommand {
 
     func run() async throws {
         log.bootstrap(isEmbedded: true)
-        try await Assembly(scheduler: scheduler, store: store, parts: EmbeddedParts())
+        try await Assembly(scheduler: scheduler, store: store, parts: EmbeddedParts(journalFolder: state))
             .run(with: worker, isEmbedded: true, own: ownExecutor())
     }
 }

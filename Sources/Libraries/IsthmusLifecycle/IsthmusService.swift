@@ -10,7 +10,8 @@ internal import Synchronization
 ///     try await Application(router: router, services: [python.started()]).runService()
 ///
 /// It outlives restarts of the cluster: what was pending fails with `IsthmusError.sessionLost`, and later
-/// calls work. A graceful shutdown waits for the unfinished tasks, and a cancellation drops them.
+/// calls work. A graceful shutdown waits for the unfinished tasks, and for the running jobs of an embedded
+/// cluster. A cancellation drops them.
 public final class IsthmusService: Service, ClientProvider {
     /// A group starts all its services at once, so after this time one that has not run is in none.
     private static let unstartedWarningDelay = Duration.seconds(2)
@@ -73,7 +74,10 @@ public final class IsthmusService: Service, ClientProvider {
         }
         do {
             try await withThrowingTaskGroup { group in
-                group.addTask { try await self.pools.keepLoaded() }
+                group.addTask {
+                    async let _ = self.loadPools(beforeJobsOf: client)
+                    try await self.pools.keepLoaded()
+                }
                 group.addTask {
                     if let error = await cancelWhenGracefulShutdown({ await client.end() }) { throw error }
                 }
@@ -99,9 +103,14 @@ public final class IsthmusService: Service, ClientProvider {
     @discardableResult
     public func started() async throws -> IsthmusService {
         _ = beginOpening()
-        _ = try await opened.value
-        try await pools.load()
+        try await loadPools(beforeJobsOf: opened.value)
         return self
+    }
+
+    /// The jobs in a state folder could take all slots for any length of time, so they wait for the pools.
+    private func loadPools(beforeJobsOf client: Client) async throws {
+        defer { client.releaseJobs() }
+        try await pools.load()
     }
 
     /// The client belongs to no caller of `started`, so it is made in a Swift task of its own.

@@ -39,10 +39,10 @@ extension IsthmusService {
         public static func embedded(
             project: String? = nil, packages: [String] = [], pythonModules: [String] = [],
             python: String? = nil, slots: Int? = nil, swiftExecutable: String? = nil, backends: [String] = [],
-            environment: [String: String] = [:], initializer: TaskInitializer? = nil
+            environment: [String: String] = [:], initializer: TaskInitializer? = nil, state: String? = nil
         ) -> Source {
             Source(
-                configuration: .embedded(slots: slots) {
+                configuration: .embedded(slots: slots, state: state) {
                     ($0.project, $0.packages, $0.pythonModules) = (project, packages, pythonModules)
                     ($0.environment, $0.initializer) = (environment, initializer)
                     ($0.cluster.python, $0.cluster.swiftExecutable) = (python, swiftExecutable)
@@ -53,10 +53,10 @@ extension IsthmusService {
         /// A cluster on this machine with the modules and packages of a folder, as in `.embedded(Shop.self)`.
         /// `configure` makes further settings; see ``init(configuration:)``.
         public static func embedded(
-            _ project: any PythonProject.Type, slots: Int? = nil,
+            _ project: any PythonProject.Type, slots: Int? = nil, state: String? = nil,
             _ configure: (inout Client.Configuration) -> Void = { _ in }
         ) -> Source {
-            Source(configuration: .embedded(project, slots: slots, configure))
+            Source(configuration: .embedded(project, slots: slots, state: state, configure))
         }
 
         /// A cluster that runs elsewhere, which gets the modules and packages of a folder.

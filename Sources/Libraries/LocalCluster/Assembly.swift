@@ -42,6 +42,7 @@ package struct Assembly {
         with worker: WorkerOptions, chunkPort: UInt16? = nil, isEmbedded: Bool, own: BuiltInExecutor? = nil
     ) async throws {
         let inproc = "inproc://scheduler"
+        if isEmbedded, let folder = parts.journalFolder { try await StateFolder.claim(folder) }
         // The link names code that executors will load, so nobody else may have access to its directory.
         let library = isEmbedded ? ClusterPlaces.takeLibrary(in: try scheduler.makeDirectory()) : nil
         var workerConfiguration = try worker.configuration(
@@ -88,10 +89,11 @@ package struct Assembly {
             workerService?.stop()
         }
         // The services are stopped in reverse order, so the control API still works while the worker drains.
-        try await ServiceRunner(isEmbedded: isEmbedded, logger: Logger(label: "isthmus")).run(
+        try await runner(of: process, isEmbedded: isEmbedded).run(
             process.services + own + backendServices, beforeStop: beforeStop
         ) {
             var line = try await process.readyLine(slots: slots)
+            if isEmbedded { line.finishesJobs = true }
             // The worker of a standby joins only after a takeover. An embedding client needs a leader.
             if !isEmbedded, try await process.scheduler.control.isStandby(waits: workerService != nil) {
                 line.standby = true
@@ -126,6 +128,12 @@ package struct Assembly {
         }
     }
 
+    private func runner(of process: any SchedulerGroup, isEmbedded: Bool) -> ServiceRunner {
+        var runner = ServiceRunner(isEmbedded: isEmbedded, logger: Logger(label: "isthmus"))
+        runner.jobGrace = JobGrace(control: process.scheduler.control, stateFolder: parts.journalFolder)
+        return runner
+    }
+
     private func group(
         _ configuration: SchedulerConfiguration, in directory: String, _ context: Context,
         isEmbedded: Bool = false, worker: WorkerConfiguration? = nil
@@ -139,6 +147,7 @@ package struct Assembly {
         }
         configuration.takeMetrics = collector.take
         parts.apply(to: &configuration)
+        configuration.isEmbedded = isEmbedded
         if configuration.askedKeptBytesMax == nil {
             let memory = try StoreOptions.variable("ISTHMUS_SCHEDULER_MEMORY", StoreOptions.memorySize)
             configuration.askedKeptBytesMax = memory.map { Int(clamping: $0.bytes) }

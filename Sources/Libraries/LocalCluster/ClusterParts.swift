@@ -11,6 +11,8 @@ package import ZeroMQ
 package protocol ClusterParts {
     /// The most workers that a part starts in place of the process's own worker; nil if that one runs.
     var scaledWorkersMax: Int? { get }
+    /// The absolute path of the journal, if there is one.
+    var journalFolder: String? { get }
 
     /// What is set here wins over environment variables.
     func apply(to configuration: inout SchedulerConfiguration)

@@ -16,6 +16,7 @@ struct LocalParts: ParsableArguments, ClusterParts {
     @Argument(parsing: .allUnrecognized, help: .hidden) var unknown: [String] = []
 
     var scaledWorkersMax: Int? { nil }
+    var journalFolder: String? { state.journalFolder }
 
     func assembly(isEmbedded: Bool) throws(CommandFailure) -> Assembly {
         if let word = unknown.first { throw CommandFailure(missing: word) }

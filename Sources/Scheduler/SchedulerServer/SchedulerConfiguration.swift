@@ -18,6 +18,11 @@ package struct SchedulerConfiguration: Sendable {
     /// Whether its socket file stays, so that new clients wait for the next scheduler as they do after a
     /// crash. Only another process can then listen there.
     package var leavesSocket = false
+    /// Whether the cluster ends with the program that has started it. The next one has another address, so
+    /// no client returns to it, and a session is stored only if its tasks are meant to outlive its client.
+    package var isEmbedded = false
+    /// Whether no job starts before `SchedulerControl.releaseJobs`.
+    package var holdsJobs = false
     /// Whether running tasks may be clients with the key of their worker.
     package var givesTasksAccess = true
     /// Maximum number of unfinished tasks, and of their payload bytes, per client.

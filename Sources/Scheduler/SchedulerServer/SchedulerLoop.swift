@@ -122,6 +122,7 @@ package struct SchedulerLoop: ~Copyable {
         recovery.takeStateEvents()
         guard recovery.offered == nil else { return }
         input.takeEvents()
+        if shutdown.stopsWithProgram() { return }
         guard isLeader else {
             if mayHaveRequests, !isRetired { desk.takeRequests() }
             results.batches.followBatches()

@@ -79,6 +79,15 @@ final class Shutdown: Part {
     /// How long the goodbyes may take to be sent.
     private static var closingTime: Interval { .milliseconds(200) }
 
+    /// Ends an embedded scheduler with a journal as soon as its process stops. Otherwise it might store that
+    /// the worker has left, which counts against running jobs, and refuses the tasks of batches.
+    func stopsWithProgram() -> Bool {
+        guard configuration.isEmbedded, state.isDurable, ProcessStop.isAnnounced else { return false }
+        signal.stopAtOnce()
+        stop = .done
+        return true
+    }
+
     func proceedWithStop() {
         switch stop {
         case .serving:

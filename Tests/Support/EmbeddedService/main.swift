@@ -22,10 +22,16 @@ let source: IsthmusService.Source =
         .connect(address)
     } else if settings["DASHBOARD"] != nil {
         .init { try await Client.makeEmbedded(dashboard: true, logger: $0) }
+    } else if let grace = settings["GRACE"].flatMap(Int.init) {
+        .init(
+            configuration: .embedded(slots: 2, state: settings["STATE"]) {
+                $0.cluster.swiftExecutable = Client.thisExecutable
+                $0.cluster.shutdownGrace = .seconds(grace)
+            })
     } else {
         .embedded(
             project: settings["PROJECT"], slots: 2, swiftExecutable: Client.thisExecutable,
-            backends: settings["BACKEND"].map { [$0] } ?? [])
+            backends: settings["BACKEND"].map { [$0] } ?? [], state: settings["STATE"])
     }
 let logger = Logger(label: "server")
 let python = IsthmusService(source, logger: logger)
@@ -64,6 +70,10 @@ let evaluator = python.consumer(of: "code", as: String.self) { code in
     case "later":
         _ = try await client.queue("code", of: String.self).put(text).value
         return "put"
+    case "python-job": return try await client.enqueue(.python("builtins:eval"), "str(\(text))").id
+    case "swift-job": return try await client.enqueue(.swift("evaluate"), text).id
+    case "result": return try await client.job(text).result()
+    case "exit": exit(0)
     case "reset":
         counter.reset()
         return "reset"

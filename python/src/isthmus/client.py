@@ -15,7 +15,7 @@ from ._base.threaded import awaitable, request
 from ._client import arguments as _arguments
 from ._client import process_events as _process_events  # noqa: F401 - it registers for exits and forks
 from ._client.arguments import Durability
-from ._client.embedded import Cluster, during_start
+from ._client.embedded import Cluster, claiming, during_start
 from ._client.hosted import check_host
 from ._client.lifetime import ClosableView
 from ._client.methods import services as _services
@@ -109,6 +109,12 @@ class Client(ClosableView):
         backends: the engines that the embedded cluster uses, for example `["dask", "ray://host:10001"]`. The
             cluster chooses a backend for each task, unless `options(backend="dask")` selects one.
         dashboard: whether the embedded cluster serves a dashboard, at `dashboard_url`.
+        state: a folder in which the jobs, schedules, queues and batches of the embedded cluster outlive the
+            program. It is created if it is missing, and is the same as that of `isthmus up --state`. One
+            program at a time can use it. Plain tasks, actors, pools and locks still end with the program.
+        shutdown_grace: how many seconds running jobs may take to finish when the embedded cluster ends, up to
+            a day. No other job starts meanwhile, and a warning says what is left. Ctrl-C ends the wait.
+            Default: 10.
         initializer: a callable or `swift("name")` that each executor of that language calls once, before its
             first task of this client. If it fails on all workers, the tasks fail with `InitializerFailed`.
         initargs: the arguments of the initializer.
@@ -122,8 +128,9 @@ class Client(ClosableView):
         name: the name of this client in listings. If the session is durable, the scheduler keeps its tasks
             and results as a batch with this name, even after the client has ended; see `attach`.
         durability: the least that tasks must survive: "none", "journal" (a scheduler restart) or "redis" (the
-            loss of the scheduler's machine). Default: what the scheduler offers. Except with "none", futures
-            keep waiting while the scheduler is restarted or replaced.
+            loss of the scheduler's machine). Default: what the scheduler offers, but "none" for a client
+            without a `name` on an embedded cluster. Except with "none", futures keep waiting while the
+            scheduler is restarted or replaced.
         forward_output: print each task's output here when the task ends, prefixed with its name; a driver's
             output appears as it runs. Lines that come too fast for the terminal are only in `future.output`.
             Default: on for an embedded cluster if standard output is a terminal or a notebook.
@@ -156,6 +163,8 @@ class Client(ClosableView):
         swift: str | os.PathLike[str] | None = None,
         backends: Sequence[str] = (),
         dashboard: bool = False,
+        state: str | os.PathLike[str] | None = None,
+        shutdown_grace: Duration | None = None,
         initializer: Callable[..., object] | None = None,
         initargs: tuple[Any, ...] = (),
         py_modules: Sequence[Module] = (),
@@ -177,7 +186,9 @@ class Client(ClosableView):
         _arguments.check_autoscale(autoscale, address, max_workers)
         check_host(on, address, python, max_workers)
         timeout, lease = _arguments.checked_times(reconnect_timeout, lease)
-        _arguments.check_durability(durability, address)
+        _arguments.check_state(state, address)
+        grace = _arguments.checked_grace(shutdown_grace, address)
+        _arguments.check_durability(durability, address, has_state=state is not None)
         _arguments.check_renewal(renew_session, address)
         check_text("the name of a client", str(name))
         tenant = tenant_at(address)
@@ -188,7 +199,8 @@ class Client(ClosableView):
         loaded = read_keys(keys) if keys is not None else None
         if address is None:
             _import_guard.check("starts a cluster")
-            cluster = Cluster(slots, python, swift, backends, autoscale, dashboard, on)
+            with claiming(state) as claimed:
+                cluster = Cluster(slots, python, swift, backends, autoscale, dashboard, on, claimed, grace)
         # The engine takes long to import, so that is done while the cluster starts.
         with during_start(cluster), _importing:
             from ._client.connection import Connection, Settings

@@ -12,6 +12,9 @@ import Wire
 final class JobStarter {
     private let state: JobState
     let sessions: JobSessionPool
+    /// See JobStopping.swift.
+    var isStopping = false
+    var isHeld = false
 
     init(_ state: JobState) {
         self.state = state
@@ -77,7 +80,7 @@ final class JobStarter {
     }
 
     private func parks(_ job: EnqueuedJob) -> Bool {
-        guard state.isPaused(job.function, at: job.path) else { return false }
+        guard isStopping || isHeld || state.isPaused(job.function, at: job.path) else { return false }
         state.parked.put(job, at: job.due)
         state.standAside(job)
         if let definition = job.definition, definition.probe === job { definition.probe = nil }

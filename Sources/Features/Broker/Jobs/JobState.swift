@@ -54,6 +54,8 @@ final class JobState {
         !paused.isEmpty && JobFilter.names(of: function, at: path).contains(where: paused.contains)
     }
 
+    func resumeParked() { resumed.append(exchange(&parked, with: WaitingLine())) }
+
     /// Returns false if the change does not fit the state.
     func apply(_ change: JobChange) -> Bool {
         switch change {
@@ -80,7 +82,7 @@ final class JobState {
             for definition in definitions.sorted(by: { $0.key < $1.key }) { review(definition.value) }
         case .resume(let name):
             paused.remove(name)
-            resumed.append(exchange(&parked, with: WaitingLine()))
+            resumeParked()
         case .hold(let key, let job, let end):
             free(key)
             let held = HeldKey(key, job: job)

@@ -48,11 +48,11 @@ extension Client {
         lease: Duration? = nil,
         durability: Durability? = nil, pythonModules: [String] = [], workingDirectory: String? = nil,
         environment: [String: String] = [:], maxTasksPerChild: Int? = nil, packages: [String] = [],
-        project: String? = nil, logger: Logger? = nil, renewSession: Bool = false
+        project: String? = nil, logger: Logger? = nil, renewSession: Bool = false, state: String? = nil
     ) async throws -> Client {
         let cluster = Configuration.Cluster(
             slots: slots, autoscale: autoscale, on: on, python: python, swiftExecutable: swiftExecutable,
-            backends: backends, dashboard: dashboard, binary: binary)
+            backends: backends, dashboard: dashboard, binary: binary, state: state)
         return try await Client(
             configuration: Configuration(
                 cluster: cluster, name: name, initializer: initializer, forwardOutput: forwardOutput,
@@ -106,15 +106,27 @@ extension Client.Configuration {
             throw .invalidOptions(
                 "autoscale must begin at 0 or above, and end between 1 and \(Limits.workersMax)")
         }
-        if let durability, durability != .memory {
-            throw .invalidOptions(
-                "an embedded cluster ends with this program, so it cannot have the durability \(durability): "
-                    + "start `isthmus up --state DIR`, and pass its address to Client(connecting:)")
-        }
+        try checkState()
         if renewSession == true, cluster.dashboard {
             throw .invalidOptions(
                 "a cluster that starts again would have another dashboardURL: turn off renewSession or "
                     + "dashboard, or connect to `isthmus up --dashboard`")
+        }
+    }
+
+    private func checkState() throws(IsthmusError) {
+        if let state = cluster.state, state.isEmpty || state.split(separator: "/").first?.last == ":" {
+            throw .invalidOptions(
+                "state is the path of a folder, not \"\(state)\": for Redis, start `isthmus up --state URL`, "
+                    + "and pass its address to Client(connecting:)")
+        }
+        if let durability, durability != .memory, durability != .journal || cluster.state == nil {
+            throw .invalidOptions(
+                "this embedded cluster cannot have the durability \(durability): give it a `state` folder "
+                    + "for a journal, or connect to `isthmus up --state DIR` or `--state redis://HOST:PORT`")
+        }
+        guard (.zero...Limits.shutdownGraceMax).contains(cluster.shutdownGrace) else {
+            throw .invalidOptions("shutdownGrace must be between zero and a day")
         }
     }
 
@@ -148,7 +160,7 @@ extension Client.Configuration {
             operations: operations.filter(\.value).keys.sorted(), logger: logger)
         let command = try await ClusterCommand.find(binary: cluster.binary, for: needs)
         return try await EmbeddedCluster.start { () throws(IsthmusError) in
-            try EmbeddedCluster(command, cluster, logger: logger)
+            try EmbeddedCluster(command, cluster, holdsJobs: isOfService, logger: logger)
         }
     }
 }

@@ -69,6 +69,9 @@ public final class Client: Sendable {
     /// Waits until this client is over for good, and returns why; nil if the Swift task is cancelled.
     package func end() async -> IsthmusError? { await lease.end() }
 
+    /// Lets the jobs in the state folder of a service's embedded cluster start.
+    package func releaseJobs() { lease.cluster?.releaseJobs() }
+
     /// The path of the running executable, to pass as `swiftExecutable`.
     public static var thisExecutable: String? { try? executablePath() }
 
@@ -223,6 +226,7 @@ public final class Client: Sendable {
     /// Ends the session at once and stops an embedded cluster. The cluster drops unfinished tasks, which
     /// end with `IsthmusError.closed` here. Returns when everything has stopped.
     ///
+    /// The running jobs of an embedded cluster first get its `shutdownGrace`.
     /// The tasks of a batch go on in the cluster. A detached client first waits until they are accepted.
     public func close() async { await lease.close() }
 }

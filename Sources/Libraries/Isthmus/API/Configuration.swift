@@ -34,6 +34,14 @@ extension Client {
             /// IsthmusEmbedded, else the first one found next to this executable, in `.build/release` of a
             /// folder above it, in the environment of `python`, in the virtual environment, or on the `PATH`.
             public var binary: String?
+            /// A folder in which jobs, schedules, queues and batches outlive the program. It is created if it
+            /// is missing, and is the same as that of `isthmus up --state`. One program at a time can use it.
+            /// Plain tasks, actors, pools and locks still end with the program.
+            public var state: String?
+            /// How long running jobs may take to finish when the client or the program ends, up to a day. No
+            /// other job starts meanwhile, and a warning says what is left. A cancelled Swift task that
+            /// closes the client does not wait.
+            public var shutdownGrace = Duration.seconds(10)
         }
 
         /// `ipc:///…/scheduler.ipc` or `tcp://host:port`, as printed by `isthmus up` and `isthmus scheduler`.
@@ -67,7 +75,8 @@ extension Client {
         /// lost connection counts, and the default is 15 seconds.
         public var lease: Duration?
         /// The least that this client accepts; `memory`: its tasks are not stored; nil: what the scheduler
-        /// has. An embedded cluster has only `memory`.
+        /// has. An embedded cluster stores a client's tasks only with `cluster.state`, and then only if the
+        /// client has a `name` or asks for `journal`.
         public var durability: Durability?
         /// Paths of Python modules and packages that are sent to the workers for this client.
         public var pythonModules: [String] = []
@@ -96,9 +105,9 @@ extension Client {
 
         /// A cluster on this machine that lives as long as the client. `configure` makes further settings.
         public static func embedded(
-            slots: Int? = nil, _ configure: (inout Configuration) -> Void = { _ in }
+            slots: Int? = nil, state: String? = nil, _ configure: (inout Configuration) -> Void = { _ in }
         ) -> Configuration {
-            var configuration = Configuration(cluster: Cluster(slots: slots))
+            var configuration = Configuration(cluster: Cluster(slots: slots, state: state))
             configure(&configuration)
             return configuration
         }

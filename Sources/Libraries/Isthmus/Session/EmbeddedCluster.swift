@@ -1,11 +1,19 @@
 import FoundationEssentials
+import Glibc
 import Logging
 import Posix
+import Synchronization
 import TaskModel
 
 extension Limits {
     /// Longer than the cluster waits for an engine that hosts its workers, so that it can say what is wrong.
     static let hostedStartTimeout = Interval.seconds(120)
+    /// Longer than the cluster waits for its predecessor on a state folder, with time to read the journal.
+    fileprivate static let durableStartTimeout = Interval.seconds(300)
+    /// No service manager waits that long for a program to end.
+    static let shutdownGraceMax = Duration.seconds(86_400)
+    /// How soon the wait for running jobs notices a cancellation.
+    fileprivate static let graceLookInterval = Interval.milliseconds(20)
     /// How long an embedded cluster may take to end: the time of its executors for their threads and exit
     /// handlers, and 10 s more, within which it ends by force. It does not start with another kind of value.
     fileprivate static var embeddedStopTimeout: Interval {
@@ -24,17 +32,33 @@ final class EmbeddedCluster: Sendable {
         var endDescriptor: Int32 = -1
         var log: ClusterLog?
         var logReader: OSThread?
+        /// Whether the child can be asked to finish its jobs, and has not been yet.
+        var finishesJobs = false
+        var holdsJobs = false
     }
 
     /// All that is needed to start the child, also a second time.
     private struct Launch {
-        let arguments: [String]
+        var arguments: [String]
         let environment: [String]
         let timeout: Interval
         let logger: Logger?
     }
 
+    private struct Reference {
+        weak let cluster: EmbeddedCluster?
+    }
+
+    /// The clusters of this process, for a program that ends without closing its clients.
+    private static let all: ClientMutex<[Reference]> = {
+        atexit { EmbeddedCluster.finishJobsAtExit() }
+        return ClientMutex([])
+    }()
+
     private let launch: Launch
+    private let grace: Interval
+    private let isHurried = Atomic(false)
+    private let state: ClientMutex<EmbeddedState?>
     private let child: ClientMutex<Child>
     let address: String
     /// The control socket.
@@ -48,13 +72,21 @@ final class EmbeddedCluster: Sendable {
         let address: String
         let control: String
         let dashboard: String?
+        let finishesJobs: Bool?
+
+        private enum CodingKeys: String, CodingKey {
+            case address, control, dashboard
+            case finishesJobs = "finishes_jobs"
+        }
     }
 
     /// Starts the child and blocks until it is ready. Its log goes to `logger`, or to standard error.
-    init(_ command: ClusterCommand, _ wanted: Client.Configuration.Cluster, logger: Logger?)
-        throws(IsthmusError)
-    {
+    /// - Parameter holdsJobs: whether a cluster with a state folder starts no job before `releaseJobs`.
+    init(
+        _ command: ClusterCommand, _ wanted: Client.Configuration.Cluster, holdsJobs: Bool, logger: Logger?
+    ) throws(IsthmusError) {
         let directory = Self.newDirectory()
+        let state = try wanted.state.map(EmbeddedState.init(claiming:))
         let (engine, swiftExecutable) = (wanted.on, wanted.swiftExecutable)
         var arguments = command.words + ["up", "--embedded", "--directory", directory]
         if let slots = wanted.slots { arguments += ["--slots", String(slots)] }
@@ -62,6 +94,7 @@ final class EmbeddedCluster: Sendable {
             arguments += ["--autoscale", "\(range.lowerBound):\(range.upperBound)"]
         }
         if let engine { arguments.append("--on=\(engine)") }
+        if let state { arguments += ["--state", state.path] }
         if wanted.dashboard { arguments.append("--dashboard") }
         if let python = wanted.python { arguments += ["--python", python] }
         if let swiftExecutable { arguments += ["--swift", swiftExecutable] }
@@ -75,14 +108,21 @@ final class EmbeddedCluster: Sendable {
         let environment =
             inheritedEnvironment().filter { added[String($0.prefix { $0 != "=" })] == nil }
             + added.map { "\($0)=\($1)" }
+        let timeout = engine == nil ? Limits.embeddedStartTimeout : Limits.hostedStartTimeout
         launch = Launch(
             arguments: arguments,
             environment: swiftExecutable == nil ? environment : OwnExecutor.marking(environment),
-            timeout: engine == nil ? Limits.embeddedStartTimeout : Limits.hostedStartTimeout, logger: logger)
+            timeout: state == nil ? timeout : Limits.durableStartTimeout, logger: logger)
+        grace = .milliseconds(Int64(wanted.shutdownGrace / .milliseconds(1)))
+        self.state = ClientMutex(state)
         var started = Child()
-        let ready = try Self.start(&started, launch)
+        var first = launch
+        if holdsJobs, state != nil { first.arguments.append("--hold-jobs") }
+        let ready = try Self.start(&started, first)
+        started.holdsJobs = holdsJobs && state != nil
         (address, control, dashboardURL) = (ready.address, ready.control, ready.dashboard ?? "")
         child = ClientMutex(started)
+        Self.all.withLock { $0 = $0.filter { $0.cluster != nil } + [Reference(cluster: self)] }
     }
 
     /// Starting blocks until Python has started, so it must not run on a thread of the cooperative pool.
@@ -123,7 +163,9 @@ final class EmbeddedCluster: Sendable {
             throw .connection("the embedded cluster cannot be started (\(command)): \(error)")
         }
         do {
-            return try waitUntilReady(&child, within: launch.timeout)
+            let ready = try waitUntilReady(&child, within: launch.timeout)
+            child.finishesJobs = ready.finishesJobs == true
+            return ready
         } catch {
             let ending = stop(&child).flatMap { $0 == .code(0) ? nil : "; it \($0)" } ?? ""
             let words = child.log?.lastLines ?? ""
@@ -192,8 +234,56 @@ final class EmbeddedCluster: Sendable {
             + (launch.logger == nil ? "on standard error" : "in the log")
     }
 
-    /// Closes the child's standard input and waits for its exit. Kills it after a timeout.
-    func stop() { child.withLock { _ = Self.stop(&$0, within: Limits.embeddedStopTimeout) } }
+    /// Lets running jobs finish, closes the child's standard input and waits for its exit. Kills it after a
+    /// timeout.
+    func stop() {
+        finishJobs()
+        child.withLock { _ = Self.stop(&$0, within: Limits.embeddedStopTimeout) }
+        state.withLock { $0 = nil }
+    }
+
+    func releaseJobs() {
+        child.withLock { child in
+            guard exchange(&child.holdsJobs, with: false) else { return }
+            // A child that has ended holds no jobs.
+            _ = try? child.stream?.write(Array("start\n".utf8))
+        }
+    }
+
+    /// Ends the wait for running jobs.
+    func hurry() { isHurried.store(true, ordering: .relaxed) }
+
+    private static func finishJobsAtExit() {
+        for reference in all.withLock({ $0 }) { reference.cluster?.finishJobs() }
+    }
+
+    /// Blocks for up to the grace, and logs what is left. `JobGrace` of the cluster answers.
+    private func finishJobs() {
+        // The request fails if the child has ended, which the session has reported.
+        let report = child.withLock { try? askToFinishJobs(&$0) } ?? ""
+        if !report.isEmpty { (launch.logger ?? Logger(label: "isthmus")).warning("\(report)") }
+    }
+
+    private func askToFinishJobs(_ child: inout Child) throws(PosixError) -> String {
+        guard child.stream != nil, exchange(&child.finishesJobs, with: false) else { return "" }
+        var poller = try Poller()
+        try poller.watch(child.streamDescriptor, token: 0)
+        _ = try child.stream!.write(Array("\(grace.nanoseconds / 1_000_000)\n".utf8))
+        var deadline = MonotonicClock.now + grace + Limits.closeTimeout
+        var line = [UInt8](repeating: 0, count: Limits.announcementBytesMax)
+        var hasHurried = false
+        while case let now = MonotonicClock.now, now < deadline {
+            if !hasHurried, isHurried.load(ordering: .relaxed) {
+                hasHurried = true
+                _ = try child.stream!.write(Array("0\n".utf8))
+                deadline = now + Limits.closeTimeout
+            }
+            if try poller.wait(until: now + Limits.graceLookInterval, now: now).isEmpty { continue }
+            guard case .bytes(let count) = try child.stream!.read(into: &line) else { break }
+            return String(decoding: line[..<count].prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
+        }
+        return ""
+    }
 
     /// Returns how the child has ended, unless it had to be killed.
     private static func stop(_ child: inout Child, within timeout: Interval = Limits.closeTimeout)

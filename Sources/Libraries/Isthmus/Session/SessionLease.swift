@@ -11,6 +11,7 @@ final class SessionLease: Sendable {
     let interpreters = ClientMutex<[TaskID: @Sendable () -> PythonProcess?]>([:])
     private let loop: LoopThread
     private let finished = Finished()
+    let cluster: EmbeddedCluster?
     /// A pool may release the last reference on a loop, which must not wait for itself.
     @TaskLocal private static var isOnLoop = false
 
@@ -50,6 +51,7 @@ final class SessionLease: Sendable {
         let session = try ClientSession(settings, forwarder, isLocal: isLocal)
         let finished = finished
         self.session = session
+        self.cluster = cluster
         do {
             loop = try LoopThread(
                 OSThread(name: "isthmus-client") {
@@ -106,6 +108,10 @@ final class SessionLease: Sendable {
         session.requestClose()
         let waiter = Waiter<Void>()
         finished.wait(waiter)
-        await waiter.value
+        await withTaskCancellationHandler {
+            await waiter.value
+        } onCancel: {
+            cluster?.hurry()
+        }
     }
 }

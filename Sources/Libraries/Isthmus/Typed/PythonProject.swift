@@ -11,9 +11,10 @@ extension Client.Configuration {
     /// A cluster on this machine with the modules and packages of a folder. `configure` makes further
     /// settings.
     public static func embedded(
-        _ project: any PythonProject.Type, slots: Int? = nil, _ configure: (inout Self) -> Void = { _ in }
+        _ project: any PythonProject.Type, slots: Int? = nil, state: String? = nil,
+        _ configure: (inout Self) -> Void = { _ in }
     ) -> Self {
-        embedded(slots: slots) {
+        embedded(slots: slots, state: state) {
             $0.add(folder: project.pythonFolder)
             configure(&$0)
         }

@@ -95,6 +95,9 @@ package struct SchedulerOptions: ParsableArguments {
         transform: { try Seconds.parse($0, least: 0, most: 1e6) })
     var outageMax: Interval?
 
+    /// See JobGrace.swift.
+    @Flag(help: .private) var holdJobs = false
+
     package init() {}
 
     package func validate() throws {
@@ -195,6 +198,7 @@ package struct SchedulerOptions: ParsableArguments {
         if let clientLease { configuration.clientLease = clientLease }
         if let clientLeaseMax { configuration.clientLeaseMax = clientLeaseMax }
         configuration.outageMax = outageMax
+        configuration.holdsJobs = holdJobs
         if let unservableGrace {
             configuration.unservableGrace = unservableGrace.interval
         } else if !expect.isEmpty || inproc != nil && listen.isEmpty {

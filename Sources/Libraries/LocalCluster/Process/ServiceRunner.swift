@@ -27,6 +27,8 @@ package struct ServiceRunner {
 
     let isEmbedded: Bool
     let logger: Logger
+    /// Answers a program that is about to end its embedded cluster.
+    var jobGrace: JobGrace?
 
     package init(isEmbedded: Bool = false, logger: Logger) {
         self.isEmbedded = isEmbedded
@@ -108,7 +110,7 @@ package struct ServiceRunner {
     private func requests() async throws -> AsyncStream<Request> {
         let (stream, continuation) = AsyncStream.makeStream(of: Request.self)
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
-        let (logger, isEmbedded) = (logger, isEmbedded)
+        let (logger, isEmbedded, jobGrace) = (logger, isEmbedded, jobGrace)
         Task {
             var count = 0
             for await signal in signals where !(isEmbedded && signal == .sigint) {
@@ -125,7 +127,11 @@ package struct ServiceRunner {
         if isEmbedded {
             // The thread is never joined: it blocks until the client or this process ends.
             _ = try OSThread(name: "client watch", stackBytes: 256 << 10) {
-                StandardStream.input.waitForEnd()
+                StandardStream.input.waitForEnd { bytes in
+                    // A line is so short that it arrives in one piece.
+                    let requests = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
+                    for request in requests { Task { await jobGrace?.answer(String(request)) } }
+                }
                 continuation.yield(.stopNow(within: OrderlyEnd.patience + Limits.forcedStopTimeout))
             }
         }

@@ -11,6 +11,7 @@ struct AllParts: ClusterParts {
     let options: PartOptions
 
     var scaledWorkersMax: Int? { options.scaling.size?.upperBound }
+    var journalFolder: String? { state.journalFolder }
 
     func apply(to configuration: inout SchedulerConfiguration) { state.apply(to: &configuration) }
 

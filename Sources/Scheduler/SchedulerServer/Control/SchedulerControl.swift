@@ -1,3 +1,4 @@
+package import Services
 import SessionTransport
 package import TaskModel
 
@@ -53,6 +54,19 @@ package struct SchedulerControl: Sendable {
     /// Tells the worker to return the attempts that have not started, finish the others, and leave.
     package func drain(worker: SessionID) async throws(ControlError) {
         try await ask { desk in desk.inspector.drain(worker) }
+    }
+
+    /// Starts no further jobs, and counts the unfinished ones. It may be called again.
+    package func prepareToStop() async throws(ControlError) -> JobsAtStop {
+        try await ask { desk in
+            let host = desk.hosting.services
+            return .success(host.stoppable?.prepareToStop(host) ?? JobsAtStop())
+        }
+    }
+
+    /// Ends the effect of `SchedulerConfiguration.holdsJobs`.
+    package func releaseJobs() async throws(ControlError) {
+        try await ask { .success($0.hosting.services.stoppable?.holdJobs(false) ?? ()) }
     }
 
     /// All events from now on. The stream buffers at most `Limits.controlEventsMax` events for a slow

@@ -42,6 +42,7 @@ final class ServiceHosting: Part {
                 + [ledger.actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
             write: tables.state.isDurable ? { writer.write($0) } : nil)
+        if configuration.holdsJobs { host.stoppable?.holdJobs(true) }
     }
 
     var isInUse: Bool { wasCalled || ledger.actors.isInUse }

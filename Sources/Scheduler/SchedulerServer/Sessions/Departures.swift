@@ -95,7 +95,7 @@ final class Departures: Part {
     func nextOverdue() -> ClientPeer? { returnDue <= now ? absentClients.removeFirst().client : nil }
 
     /// The client is away. Unless it has left its session to a batch, it has some time to return.
-    func awaitReturn(of client: ClientPeer) {
+    func awaitReturn(of client: ClientPeer, isRestored: Bool = false) {
         if client.isJob { return }
         if hosting.isInUse { hosting.services.linkReplaced(of: client.about.session) }
         peers.detach(client)
@@ -103,7 +103,8 @@ final class Departures: Part {
         if client.hasLeft { return }
         let asked = min(client.hello.fields["lease_ms"]?.unsigned ?? 0, UInt64(Int32.max))
         let lease = min(Interval.milliseconds(Int64(asked)), configuration.clientLeaseMax)
-        let until = now + max(Limits.returnTimeMax, lease)
+        let isGone = configuration.isEmbedded && isRestored
+        let until = isGone ? now : now + max(Limits.returnTimeMax, lease)
         let place = absentClients.lastIndex { $0.until <= until }.map { $0 + 1 } ?? 0
         absentClients.insert((client, until), at: place)
     }

@@ -153,7 +153,11 @@ final class Joining: Part {
 
     /// Whether the store keeps the session. Refuses a client that asks for more than the store gives.
     private func isDurable(_ hello: Hello) throws(HelloRefusal) -> Bool {
-        guard let field = hello.fields["durability"] else { return state.isDurable }
+        guard let field = hello.fields["durability"] else {
+            // The tasks that a job has submitted go on without its process.
+            let mayOutliveClient = hello.fields["batch"] != nil || hello.fields["parent"] != nil
+            return state.isDurable && (!configuration.isEmbedded || mayOutliveClient)
+        }
         let (asked, offered) = (field.string.flatMap(Durability.init), state.store.durability)
         if asked == Durability.none { return false }
         if asked == offered || asked == .journal && offered == .redis { return true }

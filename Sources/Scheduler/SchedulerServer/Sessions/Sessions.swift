@@ -87,7 +87,7 @@ final class Sessions: Part {
         runner.runActions()
         state.record(knowsAllWorkers: true)
         for client in peers.allClients() {
-            departures.awaitReturn(of: client)
+            departures.awaitReturn(of: client, isRestored: true)
             results.resume(restored: client)
             // The last leader may have stored that the client has left, and not what follows from it.
             left.endWhatNeeds(client)

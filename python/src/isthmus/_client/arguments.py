@@ -128,15 +128,41 @@ def check_renewal(renew_session: object, address: str | None) -> None:
         )
 
 
-def check_durability(durability: Durability | None, address: str | None) -> None:
+def checked_grace(grace: object, address: str | None) -> float:
+    """`shutdown_grace` in seconds. Raises `TypeError` or `ValueError`."""
+    if grace is None:
+        return limits.SHUTDOWN_GRACE_SECONDS
+    if address is not None:
+        raise TypeError(f"shutdown_grace is for an embedded cluster: the jobs at {address} go on anyway")
+    seconds = checked_seconds("shutdown_grace", grace)
+    if not 0 <= seconds <= limits.SHUTDOWN_GRACE_SECONDS_MAX:
+        raise ValueError("shutdown_grace must be between zero and a day")
+    return seconds
+
+
+def check_state(state: object, address: str | None) -> None:
+    """Raise `TypeError` or `ValueError` unless it is None, or a folder for an embedded cluster."""
+    if state is None:
+        return
+    if not isinstance(state, (str, os.PathLike)):
+        raise TypeError(f"state is the path of a folder, not {state!r}")
+    if address is not None:
+        raise TypeError(f"state is for an embedded cluster: give the scheduler at {address} --state")
+    if not os.fspath(state) or os.fspath(state).partition("/")[0].endswith(":"):
+        raise ValueError(
+            f"state is the path of a folder, not {state!r}: for Redis, start `isthmus up --state URL` and "
+            "give its address to the client"
+        )
+
+
+def check_durability(durability: Durability | None, address: str | None, *, has_state: bool) -> None:
     """Raise `ValueError` for an unknown one, and `ClusterError` for one that an embedded cluster lacks."""
     if durability is not None and durability not in get_args(Durability):
         raise ValueError(f'durability is "none", "journal" or "redis", not {durability!r}')
-    if address is None and durability not in (None, "none"):
-        state = "DIR" if durability == "journal" else "redis://HOST:PORT"
+    if address is None and durability not in (None, "none", "journal" if has_state else None):
         raise ClusterError(
-            f"an embedded cluster ends with this program, so it cannot have the durability {durability!r}: "
-            f"start `isthmus up --state {state}` and give its address to the client"
+            f"this embedded cluster cannot have the durability {durability!r}: give it a `state` folder for "
+            "a journal, or connect to `isthmus up --state DIR` or `--state redis://HOST:PORT`"
         )
 
 

@@ -88,6 +88,7 @@ class Connection:
                     warns=not engine.link.has_given_up,
                     # Only an interrupt shortens the engine's patience.
                     is_patient=lambda: engine.closing.patience == limits.CLOSE_CALLS_SECONDS,
+                    waits_for_jobs=lambda: engine.closing.waits_for_jobs,
                 )
             )
             engine.shares_files = cluster.shares_files

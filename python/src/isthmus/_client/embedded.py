@@ -12,6 +12,7 @@ import fcntl
 import functools
 import json
 import logging
+import math
 import os
 import re
 import select
@@ -36,6 +37,7 @@ from .._base.hyperlink import Hyperlink
 from ..errors import ClusterError
 from . import libpython
 from .hosted import repeat_warnings
+from .state_folder import StateFolder
 
 _LOG_TAIL_BYTES: Final = 4_000
 #: Matches a line of the log with level "error".
@@ -207,7 +209,10 @@ class Cluster:
         autoscale: tuple[int, int] | None = None,
         dashboard: bool = False,
         on: str | None = None,
+        state: StateFolder | None = None,
+        grace: float = limits.SHUTDOWN_GRACE_SECONDS,
     ) -> None:
+        self.state, self._grace, self._finishes_jobs = state, grace, False
         binary = find_binary()
         # Whoever names the executable knows which one it is.
         if binary.name == "isthmus-local" and not os.environ.get("ISTHMUS_BINARY"):
@@ -233,6 +238,8 @@ class Cluster:
             command += ["--autoscale", f"{autoscale[0]}:{autoscale[1]}"]
         if on is not None:
             command += ["--on", on]
+        if state is not None:
+            command += ["--state", state.path]
         if dashboard:
             command += ["--dashboard"]
         if swift is not None:
@@ -265,7 +272,8 @@ class Cluster:
         poller = select.poll()
         poller.register(output, select.POLLIN)
         began = time.monotonic()
-        patience = usual = limits.HOSTED_START_SECONDS if self._is_hosted else limits.START_SECONDS
+        usual = limits.HOSTED_START_SECONDS if self._is_hosted else limits.START_SECONDS
+        patience = usual = usual if self.state is None else limits.DURABLE_START_SECONDS
         line = b""
         while not line.endswith(b"\n"):
             waited = time.monotonic() - began
@@ -287,6 +295,7 @@ class Cluster:
                 raise ClusterError(f"no workers can run on {ready['error']}")
             self.address, self.control = str(ready["address"]), str(ready["control"])
             self.dashboard_url = Hyperlink(ready.get("dashboard", ""))
+            self._finishes_jobs = ready.get("finishes_jobs", False)
             self.slots = ready.get("slots", self.slots) or None
         except (ValueError, KeyError, TypeError):
             self._give_up(f"did not say where it listens: {line[:200]!r}")
@@ -304,13 +313,23 @@ class Cluster:
         self.process.wait()
         return f"the embedded cluster {self._exit_description()}{self.quoted_log()}"
 
-    def stop(self, *, warns: bool = False, is_patient: Callable[[], bool] = lambda: False) -> None:
+    def stop(
+        self,
+        *,
+        warns: bool = False,
+        is_patient: Callable[[], bool] = lambda: False,
+        waits_for_jobs: Callable[[], bool] = lambda: False,
+    ) -> None:
         """End the child and remove its folder. May be called again. `warns` logs if tasks were dropped.
 
-        While `is_patient`, the executors get their time for threads and exit handlers.
+        While `is_patient`, the executors get their time for threads and exit handlers. While
+        `waits_for_jobs`, running jobs get their grace.
         """
         self._stopped.set()
         process = self.process
+        if self._finishes_jobs:
+            self._finishes_jobs = False
+            self._finish_jobs(waits_for_jobs)
         if process.stdin is not None:
             process.stdin.close()
         if not self._await_end(is_patient):
@@ -332,7 +351,26 @@ class Cluster:
                 "them finish, wait for their futures in the task that submits them"
             )
         shutil.rmtree(self.directory, ignore_errors=True)
+        if self.state is not None:
+            self.state.release()
         _running_clusters.discard(self)
+
+    def _finish_jobs(self, is_patient: Callable[[], bool]) -> None:
+        """Wait for running jobs, and log what is left. JobGrace.swift answers."""
+        request, answer = _stream(self.process.stdin).fileno(), _stream(self.process.stdout).fileno()
+        poller = select.poll()
+        poller.register(answer, select.POLLIN)
+        asked, deadline = None, math.inf
+        # A child that has ended has closed its output, and the session has reported that.
+        while time.monotonic() < deadline and not poller.poll(0):
+            grace = self._grace if is_patient() else 0.0
+            if grace != asked:
+                asked, deadline = grace, time.monotonic() + grace + limits.STOP_SECONDS
+                with contextlib.suppress(BrokenPipeError):
+                    os.write(request, b"%d\n" % (1_000 * grace))
+            poller.poll(1_000 * limits.STOP_LOOK_SECONDS)
+        if poller.poll(0) and (report := os.read(answer, 8_192).partition(b"\n")[0]):
+            logging.getLogger("isthmus").warning("%s", report.decode(errors="replace"))
 
     def _await_end(self, is_patient: Callable[[], bool]) -> bool:
         began, patience = time.monotonic(), finalization.timeout() + limits.STOP_OVERTIME_SECONDS
@@ -381,6 +419,18 @@ class Cluster:
 
 
 @contextlib.contextmanager
+def claiming(folder: str | os.PathLike[str] | None) -> Iterator[StateFolder | None]:
+    """Take the state folder, if there is one. If the block raises, the folder is free again."""
+    state = None if folder is None else StateFolder(folder)
+    try:
+        yield state
+    except BaseException:
+        if state is not None:
+            state.release()
+        raise
+
+
+@contextlib.contextmanager
 def during_start(cluster: Cluster | None) -> Iterator[None]:
     """Run a block, and then wait until the cluster is ready. If the block raises, the cluster is stopped."""
     try:
@@ -413,6 +463,8 @@ def _close_pipes_in_child() -> None:
     for cluster in list(_running_clusters):
         if cluster.process.stdin is not None:
             os.close(cluster.process.stdin.fileno())
+        if cluster.state is not None:
+            cluster.state.release()
     _running_clusters.clear()
 
 

@@ -59,7 +59,7 @@ class ClosableView(View, Executor):  # type: ignore[misc]
         """Cancel all unfinished tasks, including running ones, and end the session and an embedded cluster.
 
         Values that have arrived can still be read. `shutdown` lets the tasks finish instead. The tasks of a
-        detached client go on, so for it this is `shutdown`.
+        detached client go on, so for it this is `shutdown`. Running jobs get the `shutdown_grace`.
         """
         leave(self)
         if self._engine.ledger.detached or self._engine.is_inherited:

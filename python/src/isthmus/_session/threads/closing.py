@@ -38,6 +38,8 @@ class Closing:
         self.patience = limits.CLOSE_CALLS_SECONDS
         #: Whether it waits without this limit for puts to a broker that outlives the client.
         self.waits_for_room = True
+        #: Whether the running jobs of an embedded cluster get their grace.
+        self.waits_for_jobs = True
         #: Run when a closing client has no tasks left. They may still call services.
         self.last_calls: list[Callable[[], None]] = []
 
@@ -84,12 +86,15 @@ class Closing:
         self._cancelling.let_go()
         self._link.unfetched.wanted = "none"
         self.limit_patience(is_interrupted=True)
+        # Jobs are not tasks of this client, so only an interrupt cuts them off.
+        self.waits_for_jobs = after == "close"
 
     def limit_patience(self, *, is_interrupted: bool = False) -> None:
         """The program is in a hurry, so the end of the session may give up on puts at a full queue."""
         self.waits_for_room = False
         if is_interrupted:
             self.patience = limits.CANCEL_UNCONNECTED_SECONDS
+            self.waits_for_jobs = False
 
     def abandon(self) -> None:
         """Like `Engine.close` without waiting, for a client to which no reference is left."""

@@ -1,0 +1,49 @@
+// A program that ends in good order first writes a line to the standard input of its embedded cluster: the
+// milliseconds that running jobs may take. The answer is a line on standard output, which says what is left,
+// and is empty if nothing is. The program ends the cluster by closing the input, which it may do at any time.
+//
+// With --hold-jobs, no job starts until the program has written the line `start`, which has no answer.
+
+internal import Posix
+internal import SchedulerServer
+internal import Services
+internal import TaskModel
+
+extension Limits {
+    /// How often a cluster that is about to stop counts its running jobs.
+    fileprivate static let runningJobsCheckInterval = Duration.milliseconds(5)
+    /// How long even a grace of zero waits, so that jobs which have not begun are taken back from workers.
+    fileprivate static let jobGraceMin = Interval.milliseconds(50)
+}
+
+struct JobGrace: Sendable {
+    let control: SchedulerControl
+    let stateFolder: String?
+
+    func answer(_ request: String) async {
+        // This fails only if the scheduler has stopped.
+        if request == "start" { return (try? await control.releaseJobs()) ?? () }
+        let grace = Interval.milliseconds(Int64(UInt32(request) ?? 0))
+        let deadline = MonotonicClock.now + max(grace, Limits.jobGraceMin)
+        var jobs = JobsAtStop()
+        do {
+            jobs = try await control.prepareToStop()
+            while jobs.running > 0, MonotonicClock.now < deadline {
+                try await Task.sleep(for: Limits.runningJobsCheckInterval)
+                jobs = try await control.prepareToStop()
+            }
+        } catch {
+            // The scheduler has stopped meanwhile, so the last count stands.
+        }
+        StandardStream.output.write(report(on: jobs).escapingControls(keepsLines: false) + "\n")
+    }
+
+    private func report(on jobs: JobsAtStop) -> String {
+        guard jobs.running + jobs.waiting > 0 else { return "" }
+        let fate =
+            stateFolder.map { "They are kept in \($0) for the next start" }
+            ?? "They are lost, because the cluster has no state folder"
+        return "the embedded cluster ends with unfinished jobs: \(jobs.running) interrupted after the "
+            + "shutdown grace, \(jobs.waiting) waiting. \(fate)"
+    }
+}

@@ -1,0 +1,23 @@
+/// The unfinished jobs of a scheduler that is about to stop.
+package struct JobsAtStop: Sendable {
+    /// Those that go on until the scheduler stops.
+    package var running = 0
+    /// Those that this scheduler will not start.
+    package var waiting = 0
+
+    package init() {}
+}
+
+/// A service that can let its running jobs finish before the scheduler stops.
+package protocol StoppableService: HostedService {
+    /// From now on, no further job starts. That is not stored, and the call may be repeated.
+    func prepareToStop(_ host: ServiceHost) -> JobsAtStop
+    /// While jobs are held, none starts. That is not stored either.
+    func holdJobs(_ isHeld: Bool)
+}
+
+extension ServiceHost {
+    package var stoppable: (any StoppableService)? {
+        services.lazy.compactMap { $0 as? any StoppableService }.first
+    }
+}
