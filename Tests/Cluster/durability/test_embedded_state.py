@@ -44,7 +44,7 @@ def start(tmp_path, monkeypatch):
     started = []
 
     def start(code):
-        pipes = {name: subprocess.PIPE for name in ("stdin", "stdout", "stderr")}
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         command = [sys.executable, "-u", "-c", PROGRAM + textwrap.dedent(code)]
         started.append(subprocess.Popen(command, text=True, **pipes))
         return started[-1]

@@ -16,7 +16,7 @@ import isthmus
 pytestmark = pytest.mark.xdist_group("service")
 
 #: A Python expression that notes its start, and waits for the file `gate`.
-HOLD = "exec(%r)" % (
+HOLD = "exec({!r})".format(
     "import os, time\nprint(file=open('began', 'a'), flush=True)\n"
     "while not os.path.exists('gate'): time.sleep(0.01)"
 )
