@@ -11,7 +11,8 @@ package struct JobsAtStop: Sendable {
 /// A service that can let its running jobs finish before the scheduler stops.
 package protocol StoppableService: HostedService {
     /// From now on, no further job starts. That is not stored, and the call may be repeated.
-    func prepareToStop(_ host: ServiceHost) -> JobsAtStop
+    /// - Parameter startsSteps: whether the jobs that have begun still get further steps.
+    func prepareToStop(startsSteps: Bool, _ host: ServiceHost) -> JobsAtStop
     /// While jobs are held, none starts. That is not stored either.
     func holdJobs(_ isHeld: Bool)
 }

@@ -174,6 +174,24 @@ def test_the_end_of_a_program_lets_a_running_job_finish_and_starts_no_other(star
     assert program.returncode == 0
 
 
+def test_a_job_gets_its_further_steps_during_the_grace(start, tmp_path):
+    program = start("""
+        def order():
+            isthmus.step("first", hold).result()
+            isthmus.step("second", os.mkdir, "finished").result()
+
+        with isthmus.Client(slots=1, shutdown_grace=600) as client:
+            job = client.enqueue(order)
+            while "waits for the step" not in (job.status().error or ""):
+                time.sleep(0.01)
+            print("suspended")
+    """)
+    assert program.stdout.readline() == "suspended\n"
+    (tmp_path / "gate").touch()
+    assert program.communicate(timeout=DEADLINE_SECONDS) == ("", "")
+    assert (tmp_path / "finished").exists()
+
+
 def test_the_grace_ends_and_a_warning_counts_what_is_lost(start):
     program = start("""
         with isthmus.Client(slots=1, shutdown_grace=0.5) as client:

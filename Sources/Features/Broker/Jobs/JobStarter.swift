@@ -12,9 +12,7 @@ import Wire
 final class JobStarter {
     private let state: JobState
     let sessions: JobSessionPool
-    /// See JobStopping.swift.
-    var isStopping = false
-    var isHeld = false
+    var hold = JobHold()
 
     init(_ state: JobState) {
         self.state = state
@@ -83,7 +81,7 @@ final class JobStarter {
     }
 
     private func parks(_ job: EnqueuedJob) -> Bool {
-        guard isStopping || isHeld || state.isPaused(job.function, at: job.path) else { return false }
+        guard hold.applies(to: job) || state.isPaused(job.function, at: job.path) else { return false }
         state.parked.put(job, at: job.due)
         state.standAside(job)
         if let definition = job.definition, definition.probe === job { definition.probe = nil }

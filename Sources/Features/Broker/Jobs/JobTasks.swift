@@ -13,7 +13,7 @@ extension Jobs {
             starter.sessions.restore(task)
             host.follow(restored: task)
             if job.isCancelled || job.isUnwanted || job.run?.isRecalled == true { cancelTask(of: job, host) }
-            if starter.isHeld { recall(job, host) }
+            if starter.hold.isOfAll { recall(job, host) }
         }
     }
 

@@ -25,12 +25,15 @@ struct JobGrace: Sendable {
         if request == "start" { return (try? await control.releaseJobs()) ?? () }
         let grace = Interval.milliseconds(Int64(UInt32(request) ?? 0))
         let deadline = MonotonicClock.now + max(grace, Limits.jobGraceMin)
+        // A job that is kept goes on at its next step later, which is better than to interrupt that step.
+        let stepsEnd = MonotonicClock.now + Interval(nanoseconds: grace.nanoseconds / 2)
+        var startsSteps: Bool { stateFolder == nil || MonotonicClock.now < stepsEnd }
         var jobs = JobsAtStop()
         do {
-            jobs = try await control.prepareToStop()
+            jobs = try await control.prepareToStop(startsSteps: startsSteps)
             while jobs.running > 0, MonotonicClock.now < deadline {
                 try await Task.sleep(for: Limits.runningJobsCheckInterval)
-                jobs = try await control.prepareToStop()
+                jobs = try await control.prepareToStop(startsSteps: startsSteps)
             }
         } catch {
             // The scheduler has stopped meanwhile, so the last count stands.

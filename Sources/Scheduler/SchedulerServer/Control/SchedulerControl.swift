@@ -57,10 +57,10 @@ package struct SchedulerControl: Sendable {
     }
 
     /// Starts no further jobs, and counts the unfinished ones. It may be called again.
-    package func prepareToStop() async throws(ControlError) -> JobsAtStop {
+    package func prepareToStop(startsSteps: Bool) async throws(ControlError) -> JobsAtStop {
         try await ask { desk in
             let host = desk.hosting.services
-            return .success(host.stoppable?.prepareToStop(host) ?? JobsAtStop())
+            return .success(host.stoppable?.prepareToStop(startsSteps: startsSteps, host) ?? JobsAtStop())
         }
     }
 
