@@ -54,7 +54,7 @@ extension EnqueuedJob {
         }
         if let task { write(.run(task)) }
         if isRunning {
-            write(.start(attempt: past.attempt, at: 0))
+            write(.start(attempt: past.attempt, at: hasTurn ? JobEvent.whileLoading : 0))
         } else if hasBegun {
             write(.begin(at: 0))
         }

@@ -34,6 +34,7 @@ final class JobStarter {
             row.leaveLine()
             switch row {
             case let job as EnqueuedJob where job.end != nil: service.expire(job, host)
+            case let job as EnqueuedJob where job.isRunning: service.noteCall(of: job, host)
             case let job as EnqueuedJob where job.isCancelled: service.end(job, as: .cancelled, "", host)
             case let sleep as EnqueuedJob where sleep.step?.request.isSleep == true:
                 service.end(sleep, as: .succeeded, "", host)
