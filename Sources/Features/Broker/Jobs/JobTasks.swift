@@ -12,7 +12,8 @@ extension Jobs {
         for (task, job) in state.tasks.sorted(by: { $0.value.number < $1.value.number }) {
             starter.sessions.restore(task)
             host.follow(restored: task)
-            if job.isCancelled || job.run?.isRecalled == true { cancelTask(of: job, host) }
+            if job.isCancelled || job.isUnwanted || job.run?.isRecalled == true { cancelTask(of: job, host) }
+            if starter.hold.isOfAll { recall(job, host) }
         }
     }
 
@@ -37,18 +38,31 @@ extension Jobs {
         noteStart(of: job, attempt: Int64(attempt.number), host)
     }
 
+    func attemptLoads(_ attempt: AttemptID, until end: Microseconds, _ host: ServiceHost) {
+        guard let job = state.tasks[attempt.task], job.hasTurn else { return }
+        guard end > host.now else { return noteCall(of: job, host) }
+        noteStart(of: job, attempt: Int64(attempt.number), isLoading: true, host)
+        if end < .max, job.isRunning, !job.isIn(state.agenda) { state.agenda.put(job, at: end) }
+    }
+
+    /// Begins the period of a turn that the job has kept while its function was loaded.
+    func noteCall(of job: EnqueuedJob, _ host: ServiceHost) {
+        guard job.isRunning, job.hasTurn else { return }
+        if let correction = job.rate?.correction(at: host.now) { record(correction, host) }
+        record(.begin(at: host.now), of: job, host)
+    }
+
     /// The attempt does not count, because most such tasks have only waited. But a rate must hold either way.
     private func noteBegun(_ job: EnqueuedJob, _ host: ServiceHost) {
         if !job.hasBegun || job.hasTurn { record(.begin(at: host.now), of: job, host) }
         answerWaiting(for: job, host)
     }
 
-    func noteStart(of job: EnqueuedJob, attempt: Int64, _ host: ServiceHost) {
+    func noteStart(of job: EnqueuedJob, attempt: Int64, isLoading: Bool = false, _ host: ServiceHost) {
         guard attempt > job.past.attempt else { return }
         noteInterruption(of: job, host)
         if let correction = job.rate?.correction(at: host.now) { record(correction, host) }
-        record(.start(attempt: attempt, at: host.now), of: job, host)
-        job.isUnwanted = false
+        record(.start(attempt: attempt, at: isLoading ? JobEvent.whileLoading : host.now), of: job, host)
         if job.isCancelled { cancelTask(of: job, host) }
         answerWaiting(for: job, host)
         guard let definition = job.definition, definition.trouble != nil else { return }
@@ -65,13 +79,19 @@ extension Jobs {
 
     func cancelTask(of job: EnqueuedJob, _ host: ServiceHost) {
         guard let task = job.task else { return }
-        host.cancel(task: task, job.isCancelled && job.hasBegun ? .evenIfRunning : .unlessBegun)
+        let scope: CancelScope = job.isCancelled && job.hasBegun ? .evenIfRunning : .unlessBegun
+        if job.isRunning { host.cancel(task: task, scope) } else { host.recall(task: task, scope) }
     }
 
     // MARK: Ends
 
     func keep(_ outcome: KeptOutcome, of task: TaskID, _ host: ServiceHost) {
         guard let job = state.tasks[task], let run = job.run else { return }
+        noteCall(of: job, host)
+        // The retry of a cancelled job must not repeat a step that has done its work.
+        if job.step != nil, job.isCancelled, outcome.status == .value {
+            return succeed(job, with: outcome, host)
+        }
         if job.isCancelled || outcome.status == .cancelled && !run.isRecalled {
             return end(job, as: .cancelled, "", host)
         }
@@ -80,6 +100,7 @@ extension Jobs {
         noteStart(of: job, attempt: Int64(outcome.attempt), host)
         let known = (unfitWorkers[job.id] ?? []).suffix(Limits.unfitWorkersKeptMax - 1)
         unfitWorkers[job.id] = outcome.unfitWorker.map { known + [$0] }
+        if settleStopped(job, with: outcome, host) { return }
         if case .snoozed(let delay) = outcome.ending {
             var past = job.past
             past.attempt = max(past.attempt - 1, 0)
@@ -99,6 +120,10 @@ extension Jobs {
     private func repeats(_ job: EnqueuedJob, after outcome: KeptOutcome, _ host: ServiceHost) -> Bool {
         guard job.definition?.isIdempotent == true else { return false }
         var past = job.past
+        let deadline = job.definition?.deadline.map { job.enqueued + $0 } ?? .max
+        guard host.now < deadline else { return false }
+        // A job may take any number of crashes as long as its steps get on.
+        if let steps = job.steps, exchange(&steps.hasAdvanced, with: false) { past = past.withoutLosses }
         switch outcome.ending {
         // The code that has failed is no longer that of the job.
         case _ where job.run?.isOutdated == true: break
@@ -109,7 +134,9 @@ extension Jobs {
             guard let retries = outcome.retries, case let left = past.retriesLeft ?? retries.count, left > 0
             else { return false }
             past.retriesLeft = left - 1
-            wait(.backoff, until: host.now + retries.delay(retries.count - left + 1), with: past, job, host)
+            let due = host.now + retries.delay(retries.count - left + 1)
+            guard due < deadline else { return false }
+            wait(.backoff, until: due, with: past, job, host)
             return true
         }
         // It stays ahead of the jobs that became due after it.
@@ -145,17 +172,22 @@ extension Jobs {
         // A small result must not be lost because further jobs have taken all room.
         let growth = outcome.record.byteCount - (job.arguments?.bytes.count ?? 0)
         let failed = room.spareBytes - (state.accounts.finishedBytes - state.accounts.failedBytes)
+        // A step without its value is of no use to its job, and a retry has to run it again.
+        let unkept: EnqueuedJob.State = job.step == nil ? .succeeded : .failed
         if growth <= Limits.serviceRowBytes || host.hasRoom(for: growth + failed) {
-            return end(job, as: .succeeded, outcome.problem, keeping: outcome.record, host)
+            return end(
+                job, as: outcome.record.isEmpty ? unkept : .succeeded, outcome.problem,
+                keeping: outcome.record, host)
         }
         let why = "there was no room for its value; delete failed jobs, or raise --broker-memory"
-        end(job, as: .succeeded, why, answering: outcome.record, host)
+        end(job, as: unkept, why, answering: outcome.record, host)
     }
 
     /// A task with an outcome has passed `keep`, and its job has left it.
     func taskEnded(_ task: TaskID, _ how: TaskEnd, _ host: ServiceHost) {
         starter.sessions.remove(task, now: host.now)
         guard let job = state.tasks[task], let definition = job.definition else { return }
+        noteCall(of: job, host)
         if job.isCancelled { return end(job, as: .cancelled, "", host) }
         let isRecalled = job.run?.isRecalled == true
         switch how {
@@ -175,6 +207,7 @@ extension Jobs {
     func taskIsMissing(_ task: TaskID, _ host: ServiceHost) {
         starter.sessions.remove(task, now: host.now)
         guard let job = state.tasks[task] else { return }
+        noteCall(of: job, host)
         // Other tasks are not sent before they are stored.
         if job.definition?.isIdempotent == true { noteBegun(job, host) }
         requeue(job, host)
@@ -204,15 +237,17 @@ extension Jobs {
         output: [EncodedValue] = [], answering unkept: [EncodedValue]? = nil, _ host: ServiceHost
     ) {
         unfitWorkers[job.id] = nil
+        if how == .cancelled, awaitsCancelledSteps(job, host) { return answerWaiting(for: job, host) }
         // Before the end, so that no leader finds the key free.
         if how != .cancelled, job.rules.keyHeldFor > 0 {
             record(.hold(key: job.key, job: job.id, until: host.now + job.rules.keyHeldFor), host)
         }
-        let end = JobStep.End(
+        let end = JobEvent.End(
             state: how, time: host.now, error: Self.cut(error), outcome: outcome,
             output: how == .succeeded ? nil : output)
         record(.end(end), of: job, host)
-        if how == .failed {
+        answerCalls(for: job, host)
+        if how == .failed, job.step == nil {
             host.warn(
                 "job",
                 "the job \(job.id) (\(job.function)) has failed: \(job.error) (further failures in the next "
@@ -229,7 +264,7 @@ extension Jobs {
         note("it was interrupted, as by the loss of its worker", of: job, host)
     }
 
-    private func note(_ text: String, of job: EnqueuedJob, _ host: ServiceHost) {
+    func note(_ text: String, of job: EnqueuedJob, _ host: ServiceHost) {
         let error = EnqueuedJob.AttemptError(attempt: job.past.attempt, time: host.now, text: Self.cut(text))
         // The last leader may have stored the error, and not what follows from it.
         if let last = job.errors.last, last.attempt == error.attempt, last.text == error.text { return }
