@@ -31,7 +31,7 @@ _LIMIT = (
 _WARNING = (
     "a call may have seen the environment, the working directory or another setting as a different call in "
     "its process has changed it. Run calls that change these on single-threaded workers of the engine, or "
-    'with backend="native"'
+    "on the workers of Isthmus"
 )
 _EVENTS = frozenset({"os.chdir", "os.putenv", "os.unsetenv"})
 _ENVIRON = os.environ
