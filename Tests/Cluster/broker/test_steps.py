@@ -157,6 +157,13 @@ def test_another_step_under_a_name_fails_the_job_even_if_it_hides_the_error(clie
     assert (job.status().state, job.status().attempt, lines(tmp_path / "log")) == ("failed", 1, ["pay"])
 
 
+def test_a_job_cannot_fall_back_from_a_step_that_has_succeeded(client, tmp_path):
+    job = client.enqueue(jobs.unreadable, tmp_path)
+    with pytest.raises(isthmus.ResultNotLoadable):
+        job.result(SECONDS)
+    assert states(job) == {"first": "succeeded"}
+
+
 def test_equal_arguments_are_recognised_in_another_process(client, tmp_path):
     assert client.enqueue(jobs.with_sets, tmp_path).result(SECONDS) == "done"
     assert lines(tmp_path / "log") == ["words", "s0"]

@@ -67,6 +67,18 @@ def with_fallback(folder):
         raise
 
 
+class Unreadable:
+    def __reduce__(self):
+        return int, ("no number",)
+
+
+def unreadable(folder):
+    try:
+        step("first", Unreadable).result()
+    except Exception:
+        step("second", note, folder, "second").result()
+
+
 def unread(folder):
     for word in "ab":
         step(word, note, folder, word)

@@ -90,7 +90,9 @@ class JobAttempt:
         self._users: set[threading.Thread] = set()
         self._active_at = 0.0
         self._is_suspended = self._is_ending = self._has_ended = self._lends = False
-        self._mismatch = ""
+        #: An error that is not the recorded outcome of a step. The next attempt might not get it, and would
+        #: then go another way than this one, so this one must not go on after it.
+        self._failure: BaseException | None = None
 
     # Starting.
 
@@ -126,16 +128,18 @@ class JobAttempt:
         data, payloads = asked.arguments, asked.definition + records.payload(asked.codec, b"")
         while True:
             call = self._send("step", self.task, {**about, "offset": len(data)}, payloads)
-            if call.result() is not None:
+            if call.exception() is not None or call.result() is not None:
                 return call
             for offset in range(0, len(data), limits.PIECE_BYTES):
                 piece = records.payload(asked.codec, data[offset : offset + limits.PIECE_BYTES])
                 place = {"attempt": self._attempt[2], "name": name, "offset": offset}
-                run(request(self.calls, "step_piece", self.task, piece, **place))
+                call = self._send("step_piece", self.task, place, piece)
+                if call.exception() is not None:
+                    return call
 
     def _check(self) -> None:
-        if self._mismatch:
-            raise StepMismatch(self._mismatch)
+        if self._failure is not None:
+            raise self._failure
         if self._is_suspended:
             raise Suspension
         if self._has_ended:
@@ -221,16 +225,23 @@ class JobAttempt:
             self._check()
             if not step.call.done():
                 return False
-            told = step.call.result()
-            self._mismatch = self._mismatch or told.get("refused", "")
-            self._is_suspended |= "suspended" in told
+            try:
+                self._follow(step, step.call.result())
+            except Exception as error:
+                self._failure = error
             self._check()
-            if told["state"] not in _ENDED:
-                step.due = time.monotonic() + told["left_us"] / 1e6
-                step.call = self._send("step_result", told["id"], {})
-                return False
+            return step.outcome is not None
+
+    def _follow(self, step: Asked, told: dict[str, Any]) -> None:
+        if "refused" in told:
+            raise StepMismatch(told["refused"])
+        if "suspended" in told:
+            self._is_suspended = True
+        elif told["state"] in _ENDED:
             step.outcome = self._decoded(step, told)
-            return True
+        else:
+            step.due = time.monotonic() + told["left_us"] / 1e6
+            step.call = self._send("step_result", told["id"], {})
 
     def _decoded(self, step: Asked, told: dict[str, Any]) -> tuple[Any, BaseException | None]:
         title = f"the step {step.name!r}"
@@ -241,7 +252,10 @@ class JobAttempt:
         record = run(kept_record(self.calls, told["id"], step.call))
         if not record:
             return None, ServiceError(f"{title} has failed: {told['error']}", "limit")
-        return outcome_of(record, told["task"] or "", title)
+        value, error = outcome_of(record, told["task"] or "", title)
+        if error is not None and told["state"] == "succeeded":
+            raise error
+        return value, error
 
     def _read(self, step: Asked) -> tuple[Any, BaseException | None]:
         assert step.outcome is not None
