@@ -72,14 +72,13 @@ def test_a_job_outlasts_any_number_of_crashes_while_its_steps_get_on(client, tmp
     assert lines(tmp_path / "log") == ["s0", "s1", "s2", "s3"]
 
 
-def test_a_running_step_outlives_the_process_of_its_job_and_is_joined(client, tmp_path):
+def test_a_running_step_outlives_the_process_of_its_job_and_is_joined(cluster, tmp_path):
+    cluster.scheduler()
+    cluster.worker(slots=3)
     (tmp_path / "hold-charge").touch()
-    # A timeout ends the attempt, unless it has given up its process before.
-    job = client.enqueue(jobs.order, tmp_path, 0, timeout=0.9, retries=20, retry_on=isthmus.TaskTimeout)
-    eventually(lambda: lines(tmp_path / "log") and job.details().errors, "the job has ended during the step")
-    (tmp_path / "hold-charge").unlink()
-    assert job.result(SECONDS)[0] == "receipt"
-    assert lines(tmp_path / "log") == ["charge", "ship"]
+    job = cluster.client().enqueue(jobs.joining, tmp_path)
+    assert job.result(SECONDS) == "receipt"
+    assert (job.status().attempt, lines(tmp_path / "log")) == (2, ["charge", "s0"])
 
 
 def test_a_retry_goes_on_at_the_failed_step_and_keeps_a_handled_error(client, tmp_path):
@@ -250,8 +249,8 @@ def test_cancelling_a_job_stops_its_steps_and_a_retry_goes_on(client, tmp_path):
     with pytest.raises(CancelledError):
         job.result(SECONDS)
     assert states(job) == {"only": "cancelled"}
+    log.unlink()
     assert job.retry()
-    log.unlink(missing_ok=True)
     os.kill(int(eventually(lambda: lines(log), "the step runs again")[0]), signal.SIGKILL)
     gate.touch()
     assert job.result(SECONDS) == "done"

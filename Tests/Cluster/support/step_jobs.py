@@ -38,7 +38,6 @@ def charge(folder):
 
 
 def order(folder, cooling=DAY, **options):
-    (folder / "pid").write_text(str(os.getpid()))
     receipt = step("charge", charge, folder, **options).result()
     label = step("route", swift("total"), [2, 3])
     sleep("cool off", cooling)
@@ -53,6 +52,15 @@ def crashing(folder, times):
             (folder / str(number)).touch()
             os.kill(os.getpid(), signal.SIGKILL)
     return "done"
+
+
+def joining(folder):
+    """It dies while its step runs, and lets the step end only when it has asked for it again."""
+    charging = step("charge", charge, folder)
+    tasks.wait_for_file(folder / "log")
+    crashing(folder, 1)
+    (folder / "hold-charge").unlink(missing_ok=True)
+    return charging.result()
 
 
 def with_fallback(folder):
@@ -180,7 +188,10 @@ async def with_timeout(folder):
     try:
         return await asyncio.wait_for(step("slow", note, folder, "slow").result_async(), 1.5)
     except asyncio.TimeoutError:
-        (folder / "hold-slow").unlink()
+        # The job then waits for the step for longer than it otherwise would with a process.
+        timer = threading.Timer(1.5, (folder / "hold-slow").unlink)
+        timer.daemon = True
+        timer.start()
         return "late"
 
 

@@ -51,7 +51,11 @@ class Step(Generic[T]):
         return self._job.outcome(self._asked)[1]
 
     async def result_async(self) -> T:
-        """Like `result`, without blocking the event loop. If this is cancelled, the step goes on."""
+        """Like `result`, without blocking the event loop.
+
+        If this is cancelled, as by a timeout, the step goes on, and the job keeps its process from then on.
+        The timeout is not recorded, so after a crash the job may get the value instead.
+        """
         value: T = _value(await self._job.outcome_async(self._asked))
         return value
 

@@ -89,6 +89,8 @@ class JobAttempt:
         self._handled: list[str] = []
         self._users: set[threading.Thread] = set()
         self._active_at = 0.0
+        #: Whether a wait was cancelled, as by a timeout. In another attempt, its step might be in time.
+        self._has_given_up = False
         self._is_suspended = self._is_ending = self._has_ended = self._lends = False
         #: An error that is not the recorded outcome of a step. The next attempt might not get it, and would
         #: then go another way than this one, so this one must not go on after it.
@@ -211,6 +213,9 @@ class JobAttempt:
             if call.listen(wake, Reply(call)):
                 await woken.wait()
             return call.done()
+        except asyncio.CancelledError:
+            self._has_given_up = True
+            raise
         finally:
             call.stop_listening(wake)
             timer.cancel()
@@ -280,6 +285,8 @@ class JobAttempt:
     def _may_leave(self) -> bool:
         """A lock would be released while the step still needs it, and a nested task be submitted again."""
         blocked = self.calls.engine.blocked
+        if self._has_given_up:
+            return False
         if self.calls.holds_locks(self._attempt) or (blocked is not None and blocked.subtasks.oldest()):
             return False
         is_own = self._is_ending or idleness.is_thread_of_job()
