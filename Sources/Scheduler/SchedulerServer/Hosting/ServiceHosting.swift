@@ -48,11 +48,8 @@ final class ServiceHosting: Part {
                 + [ledger.actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
             write: tables.state.isDurable ? { writer.write($0) } : nil)
-<<<<<<< HEAD
         tables.state.mayDelay = { [host] in host.mayDelayStore }
-=======
         if configuration.holdsJobs { host.stoppable?.holdJobs(true) }
->>>>>>> origin/main
     }
 
     var isInUse: Bool { wasCalled || ledger.actors.isInUse }
