@@ -190,6 +190,11 @@ def arrays(_, first, second):
     strided = np.lib.stride_tricks.as_strided(large, (3, 3), (0, 2 * large.itemsize))
     for array in (np.arange(6).reshape(2, 3).T, repeated, strided, large):
         assert_equal(second.submit(operator.neg, first.submit(same, array)).result(), -array)
+    # Newer writers fill the segments of a repeated size again, which a release would refuse.
+    for number in range(5):
+        assert_equal(
+            second.submit(operator.neg, first.submit(same, large + number)).result(), -large - number
+        )
     with tempfile.NamedTemporaryFile() as file:
         large.tofile(file.name)
         for mode in ("r", "r+"):

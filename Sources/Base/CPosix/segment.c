@@ -6,7 +6,6 @@
 #include <linux/magic.h>
 #include <pthread.h>
 #include <semaphore.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -19,44 +18,11 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#ifndef MADV_POPULATE_READ
-#define MADV_POPULATE_READ 22
-#endif
-#ifndef MADV_POPULATE_WRITE
-#define MADV_POPULATE_WRITE 23
-#endif
-#ifndef MADV_COLLAPSE
-#define MADV_COLLAPSE 25
-#endif
-
-enum {
-    HUGE_PAGE = 2 << 20,
-    /// Huge pages are requested for so many bytes at a time. Each request waits for all processors, and the
-    /// cleared pages should still be in the cache when they are written.
-    FILL_STEP = 4 << 20,
-    /// From this size on, two threads fill a segment: one can clear pages while the other copies. The system
-    /// lets only one thread write to a file at a time, so more would gain nothing.
-    TWO_THREADS_MIN = 32 << 20,
-    /// How many huge pages the second thread is ahead of a value that arrives, so that the two do not meet.
-    PAGES_AHEAD = 4,
-    /// On some processors of AMD, the system copies five times slower if the target lies less than
-    /// SLOW_DISTANCE bytes after the source, each counted from the start of its SMALL_PAGE. A large Swift
-    /// array begins at byte 48 of a page, and its elements usually go to byte 64.
-    SLOW_DISTANCE = 32,
-    SMALL_PAGE = 4096,
-    /// Such bytes pass through a buffer of this size, which stays in the cache.
-    BUFFERED_STEP = 64 << 10,
-};
+#include "segment_parts.h"
 
 static rlim_t limit_of(int resource) {
     struct rlimit limit;
     return getrlimit(resource, &limit) == 0 ? limit.rlim_cur : 0;
-}
-
-static int close_and_fail(int descriptor, int error) {
-    close(descriptor);
-    errno = error;
-    return -1;
 }
 
 enum { SEALS = F_SEAL_WRITE | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL };
@@ -71,22 +37,15 @@ bool cposix_segment_is_sealed(int descriptor) {
     struct statfs system;
     if (fstatfs(descriptor, &system) < 0 || system.f_type != TMPFS_MAGIC) return false;
     int seals = fcntl(descriptor, F_GET_SEALS);
-    return seals >= 0 && (seals & SEALS) == SEALS;
+    if (seals < 0) return false;
+    return ((seals & F_SEAL_FUTURE_WRITE ? seals | F_SEAL_WRITE : seals) & SEALS) == SEALS;
 }
+
+bool cposix_segment_is_reusable(int descriptor) { return !(fcntl(descriptor, F_GET_SEALS) & F_SEAL_WRITE); }
 
 static void *close_descriptor(void *descriptor) {
     close((int)(intptr_t)descriptor);
     return NULL;
-}
-
-/// Starts a thread that gets no signals.
-static bool start_thread(pthread_t *thread, void *(*run)(void *), void *argument) {
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    bool is_started = pthread_create(thread, NULL, run, argument) == 0;
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return is_started;
 }
 
 void cposix_close_aside(int descriptor) {
@@ -288,8 +247,7 @@ int cposix_segment_create(const void *bytes, size_t count, int descriptor_share)
     bool has_helper = count >= TWO_THREADS_MIN && start_thread(&helper, fill, &job);
     fill(&job);
     if (has_helper) pthread_join(helper, NULL);
-    if (job.error != 0) return close_and_fail(file, job.error);
-    return cposix_segment_seal(file) < 0 ? close_and_fail(file, errno) : file;
+    return job.error != 0 ? close_and_fail(file, job.error) : file;
 }
 
 /// `struct pm_scan_arg` of Linux 6.7, which older headers lack; see PAGEMAP_SCAN(2const).

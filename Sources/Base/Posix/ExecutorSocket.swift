@@ -91,7 +91,7 @@ package struct ExecutorSocket: Sendable {
     package func share(_ bytes: RawSpan, with number: UInt64) -> Bool {
         var number = number.littleEndian
         do {
-            let file = try FileDescriptor.sealed(bytes)
+            let file = try FileDescriptor.sealed(bytes, spares: .shared)
             let passed = file.rawValue
             return file.restarting { unsafe cposix_send_descriptor(rawValue, &number, 8, passed) } > 0
         } catch {

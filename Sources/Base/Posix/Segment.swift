@@ -1,5 +1,6 @@
-// Shared memory for values. A segment is a sealed file without a name (memfd_create(2)): no process can
-// change it, and the system frees it when its last user has gone, however that user ended.
+// Shared memory for values. A segment is a sealed file without a name (memfd_create(2)): it does not change
+// while anybody holds it, and the system frees it when its last user has gone, however that user ended. Its
+// writer may be that last user; see `SpareSegments.swift`.
 
 internal import CPosix
 internal import Glibc
@@ -11,14 +12,17 @@ package final class Segment: Sendable {
     /// Nil if the process has no descriptor to spare. It is released after the mapping, and so frees the
     /// memory.
     private let file: SegmentFile?
+    /// Whether its writer may fill it again when nobody holds it. Releases up to 0.4.0 refuse such a segment.
+    package let isReusable: Bool
 
     /// Copies the bytes. Throws if the process is short of memory or descriptors.
     package convenience init(copying bytes: RawSpan) throws(PosixError) {
-        try self.init(try FileDescriptor.sealed(bytes))
+        try self.init(try FileDescriptor.sealed(bytes, spares: nil))
     }
 
     init(_ descriptor: consuming FileDescriptor) throws(PosixError) {
         mapping = try SegmentMapping(of: descriptor)
+        isReusable = cposix_segment_is_reusable(descriptor.rawValue)
         if cposix_descriptor_is_spare(descriptor.rawValue, Int32(Limits.segmentDescriptorShare)) {
             file = SegmentFile(descriptor: descriptor.release(), count: mapping.count)
         } else {
@@ -40,7 +44,8 @@ package final class Segment: Sendable {
     }
 }
 
-private final class SegmentFile: Sendable {
+/// The descriptor of a segment, which may be the last one.
+final class SegmentFile: Sendable {
     let descriptor: Int32
     private let count: Int
 
@@ -66,12 +71,24 @@ private final class SegmentFile: Sendable {
     private let count: Int
     /// The mapping of `fill`.
     private var arrival: OpaquePointer?
+    private let spares: SpareSegments?
+    /// Nil if the file is new.
+    private let refill: SegmentRefill?
 
     /// Throws if the process is short of descriptors, or may not write a file of this size.
-    package init(count: Int) throws(PosixError) {
-        let created = cposix_segment_open(count, Int32(Limits.segmentDescriptorShare))
-        file = FileDescriptor(owning: try checked("creating a segment", created))
+    /// - Parameter spares: nil for a segment that is never filled again.
+    package init(count: Int, spares: SpareSegments? = .shared) throws(PosixError) {
+        let refill = spares?.claim(count: count)
+        file = try Self.file(count: count, of: refill)
         self.count = count
+        self.spares = spares
+        self.refill = refill
+    }
+
+    private static func file(count: Int, of refill: SegmentRefill?) throws(PosixError) -> FileDescriptor {
+        if let refill { return try refill.claim.duplicate() }
+        let created = cposix_segment_open(count, Int32(Limits.segmentDescriptorShare))
+        return FileDescriptor(owning: try checked("creating a segment", created))
     }
 
     deinit { unmap() }
@@ -81,6 +98,11 @@ private final class SegmentFile: Sendable {
         throws(PosixError) -> Result
     {
         precondition(range.lowerBound >= 0 && range.upperBound <= count, "beyond the end of the segment")
+        if let refill {
+            let memory = unsafe refill.room(range)
+            var bytes = unsafe memory.mutableBytes
+            return body(&bytes)
+        }
         if unsafe arrival == nil { unsafe arrival = cposix_arrival_begin(file.rawValue, count) }
         guard unsafe arrival != nil,
             let start = unsafe cposix_arrival_room(arrival, range.lowerBound, range.upperBound)
@@ -93,6 +115,7 @@ private final class SegmentFile: Sendable {
     private func unmap() { if let ended = unsafe arrival.take() { unsafe cposix_arrival_end(ended) } }
 
     package func write(_ bytes: RawSpan, at position: Int) throws(PosixError) {
+        if let refill { return refill.write(bytes, at: position) }
         let target = file.rawValue
         let result = unsafe bytes.withUnsafeBytes {
             unsafe cposix_segment_write(target, $0.baseAddress, $0.count, position)
@@ -104,6 +127,7 @@ private final class SegmentFile: Sendable {
     @unsafe package func withMemory<Result>(
         _ body: (UnsafeMutableRawBufferPointer) -> Result
     ) throws(PosixError) -> Result {
+        if let refill { return unsafe body(refill.cleared()) }
         guard let start = unsafe cposix_segment_map_shared(file.rawValue, count) else {
             throw PosixError("mmap")
         }
@@ -113,7 +137,8 @@ private final class SegmentFile: Sendable {
 
     package func seal() throws(PosixError) -> Segment {
         unmap()
-        _ = try checked("sealing a segment", cposix_segment_seal(file.rawValue))
+        guard let refill else { return try Segment(try file.sealing(count: count, spares: spares)) }
+        refill.finish()
         return try Segment(try file.duplicate())
     }
 }
@@ -156,12 +181,25 @@ package struct ReceivedSegments {
 }
 
 extension FileDescriptor {
-    /// The file of a new segment.
-    static func sealed(_ bytes: RawSpan) throws(PosixError) -> FileDescriptor {
+    /// The file of a segment with these bytes.
+    static func sealed(_ bytes: RawSpan, spares: SpareSegments?) throws(PosixError) -> FileDescriptor {
+        if let refill = spares?.claim(count: bytes.byteCount) {
+            refill.write(bytes, at: 0)
+            refill.finish()
+            return try refill.claim.duplicate()
+        }
         let created = unsafe bytes.withUnsafeBytes {
             unsafe cposix_segment_create($0.baseAddress, $0.count, Int32(Limits.segmentDescriptorShare))
         }
-        return FileDescriptor(owning: try checked("creating a segment", created))
+        let file = FileDescriptor(owning: try checked("creating a segment", created))
+        return try file.sealing(count: bytes.byteCount, spares: spares)
+    }
+
+    /// Seals a new file that has been filled. Only the returned descriptor may be mapped or passed on.
+    fileprivate func sealing(count: Int, spares: SpareSegments?) throws(PosixError) -> FileDescriptor {
+        if let claim = spares?.keep(rawValue, count: count) { return FileDescriptor(owning: claim) }
+        _ = try checked("sealing a segment", cposix_segment_seal(rawValue))
+        return try duplicate()
     }
 }
 

@@ -53,6 +53,8 @@ package final class LocalStore {
     private var shared = SharedClaims()
     /// What objects have given back to `malloc`, which keeps it from the system until the heap is trimmed.
     private var untrimmedBytes = 0
+    /// The bytes of spare segments that this process was last allowed to keep; nil if it is simulated.
+    private var spareLimit: Int?
     /// Why the last write failed.
     private var diskError = ""
     /// When the disk counts as slow, if claims go on waiting for it.
@@ -86,7 +88,11 @@ package final class LocalStore {
         } catch {
             throw TransportError("the object store cannot wait for its disk: \(error)")
         }
+        spareLimit = isSimulated ? nil : .max
+        limitSpareSegments()
     }
+
+    deinit { SpareSegments.shared.limit(to: nil, by: ObjectIdentifier(self)) }
 
     /// Opens a chunk port. Offers name the first one.
     package func listen(host: String, port number: UInt16) throws(TransportError) {
@@ -192,6 +198,17 @@ package final class LocalStore {
     /// Whether claims wait for room, or the store is over its bound. It is up to date after `turn`.
     package var lacksRoom: Bool { core.waitingClaims > 0 || freeBytes < 0 }
 
+    /// Spare segments may take the room that objects leave: this much in all executors together, and the rest
+    /// in this process.
+    package var spareBytesOfExecutors: Int { max(0, freeBytes) / 4 * 3 }
+
+    private func limitSpareSegments() {
+        let limit = SpareSegments.rounded(max(0, freeBytes) - spareBytesOfExecutors)
+        guard spareLimit != nil, limit != spareLimit else { return }
+        spareLimit = limit
+        SpareSegments.shared.limit(to: limit, by: ObjectIdentifier(self))
+    }
+
     // MARK: Turns
 
     package var pollDescriptor: Int32 { poller.rawValue }
@@ -226,6 +243,7 @@ package final class LocalStore {
         diskIsSlowAt =
             core.awaitedDiskBytes == 0 ? .distantFuture : min(diskIsSlowAt, now + Limits.slowDiskDelay)
         if now >= reportAt { sendReport() }
+        limitSpareSegments()
         if untrimmedBytes > max(settings.memoryMax / Limits.untrimmedShare, Limits.objectBytesMin) {
             untrimmedBytes = 0
             Heap.trim()

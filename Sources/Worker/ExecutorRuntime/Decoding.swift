@@ -21,7 +21,7 @@ extension ReceivedRecord {
             try reader.skip(4, "zero")
             return .devices(try reader.string(count, "text"))
         case .shutdown: return .shutdown(isReplaced: flags & 1 != 0)
-        case .retract, .stop, .forgetSegment, .directAttempt, .serviceMessage: return nil
+        case .retract, .stop, .forgetSegment, .spareLimit, .directAttempt, .serviceMessage: return nil
         }
     }
 

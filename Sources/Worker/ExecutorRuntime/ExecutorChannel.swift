@@ -91,6 +91,8 @@ package final class ExecutorChannel: Sendable {
             throw ExecutorError(
                 "descriptor \(socket) is no socket to a worker, which starts executors: \(error)")
         }
+        // Only a worker that takes reusable segments raises this.
+        Self.limitSpareSegments(to: 0)
         self.whenAbandoned = whenAbandoned
         captured = [CapturedStream(1, .standardOutput), CapturedStream(2, .standardError)].compactMap { $0 }
         for stream in captured { stream.noteStart(in: activity) }
@@ -125,10 +127,11 @@ package final class ExecutorChannel: Sendable {
     }
 
     /// Reports that this executor can run tasks. `fields` are described in docs/internals/wire-protocol.md;
-    /// `wire` and `pid` are added.
+    /// `wire`, `pid` and `reusable` are added.
     package func ready(_ fields: [Field]) {
         let all = [
             Field("wire", .unsigned(UInt64(FrameHeader.version))), Field("pid", .unsigned(ownProcessID())),
+            Field("reusable", .flag(true)),
         ]
         output.withLock {
             $0.record(.ready) { writer in

@@ -145,6 +145,10 @@ extension ExecutorChannel {
                 try state.input!.forgetSegment(reader.uint64("segment"))
                 continue
             }
+            if record.type == .spareLimit {
+                Self.limitSpareSegments(to: Int(clamping: try reader.uint64("bytes")))
+                continue
+            }
             if record.type == .directAttempt {
                 answer(inquiry: try DirectAttempt(decoding: &reader), &state)
                 continue
@@ -163,6 +167,10 @@ extension ExecutorChannel {
             }
         }
         if state.hosting != nil { announceGuests(&state) }
+    }
+
+    static func limitSpareSegments(to bytes: Int) {
+        SpareSegments.shared.limit(to: bytes, by: ObjectIdentifier(ExecutorChannel.self))
     }
 
     private func retract(_ attempts: [AttemptID], _ state: inout State) {

@@ -208,6 +208,7 @@ package final class WorkerLoop {
         runActions()
         writeRemovals()
         joinWhenWarm()
+        executors.limitSpareSegments(to: store.spareBytesOfExecutors)
         executors.flush(poller)
         connector?.flush(now: now)
         executors.pause(link.outgoing.isBlocked, poller)

@@ -68,3 +68,18 @@ def test_cpus(
 def test_memory(groups: str | None, files: dict[str, str], expected: int | None, tmp_path: Path) -> None:
     physical = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     assert machine.memory_bytes(tree(tmp_path, groups, files)) == (expected or physical)
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ({}, 8192),
+        ({"a/memory.max": "max", "a/memory.current": "4000"}, 8192),
+        ({"a/memory.max": "5000", "a/memory.current": "4000", "a/memory.stat": "inactive_file 500"}, 1500),
+        ({"memory/memory.limit_in_bytes": "5000", "memory/memory.usage_in_bytes": "6000"}, 0),
+    ],
+)
+def test_available_memory(files: dict[str, str], expected: int, tmp_path: Path) -> None:
+    root = tree(tmp_path, V2, files)
+    (tmp_path / "proc/meminfo").write_text("MemTotal: 100 kB\nMemAvailable: 8 kB\n")
+    assert machine.available_bytes(root) == expected

@@ -6,6 +6,7 @@
 #include <sys/uio.h>
 
 #include "CPosixSegment.h"
+#include "CPosixSpare.h"
 #include "CPosixSpawn.h"
 #include "CPosixStorage.h"
 #include "CPosixTCP.h"

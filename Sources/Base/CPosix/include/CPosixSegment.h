@@ -4,12 +4,14 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/// A sealed file in memory with these bytes, closed on exec; -1 and errno otherwise. Fails with EMFILE if the
+/// A file in memory with these bytes, closed on exec; -1 and errno otherwise. Fails with EMFILE if the
 /// process uses more than one in `descriptor_share` of the descriptors that it may have.
 int cposix_segment_create(const void *bytes, size_t count, int descriptor_share);
 
-/// Its first and last step, for a caller that writes the bytes itself.
+/// Its first step, for a caller that writes the bytes itself.
 int cposix_segment_open(size_t count, int descriptor_share);
+
+/// Makes either of them a segment that nobody can change.
 int cposix_segment_seal(int descriptor);
 
 /// Writes bytes to a part of a memory file that has not been written yet; -1 and errno otherwise. If the file
@@ -30,8 +32,11 @@ void cposix_arrival_end(struct cposix_arrival *arrival);
 /// Whether the process uses at most one in `share` of its descriptors, with this new one.
 bool cposix_descriptor_is_spare(int descriptor, int share);
 
-/// Whether nobody can change the content or the size of the file.
+/// Whether nobody can change the size of the file, and nobody but its writer the content.
 bool cposix_segment_is_sealed(int descriptor);
+
+/// Whether the writer of a segment may fill it again when nobody holds it.
+bool cposix_segment_is_reusable(int descriptor);
 
 /// Closes a descriptor in another thread, if one can be started.
 void cposix_close_aside(int descriptor);

@@ -57,6 +57,7 @@ package enum RecordType: UInt8, Sendable, BitwiseCopyable, CaseIterable {
     case shutdown = 67
     case devices = 68
     case forgetSegment = 69
+    case spareLimit = 70
 }
 
 /// A record in a frame: the position of its body, and which attachments of the message belong to it.

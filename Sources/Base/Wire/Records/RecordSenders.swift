@@ -108,5 +108,6 @@ extension RecordType {
         case shutdown = 67
         case devices = 68
         case forgetSegment = 69
+        case spareLimit = 70
     }
 }

@@ -14,6 +14,8 @@ enum Zmtp {
     /// whose READY has `segmentsProperty`.
     static let segment: UInt8 = 8
     static let segmentsProperty = "X-Segments"
+    /// A peer with this property also accepts segments that their writer may fill again.
+    static let reusableProperty = "X-Reusable"
 
     /// The socket type of a peer, and the type that it may talk to.
     enum Kind: String {
@@ -76,7 +78,8 @@ enum Zmtp {
     // MARK: Commands
 
     static func ready(_ kind: Kind, takesSegments: Bool) -> [UInt8] {
-        command("READY", properties(kind) + (takesSegments ? property(segmentsProperty, []) : []))
+        let segments = property(reusableProperty, []) + property(segmentsProperty, [])
+        return command("READY", properties(kind) + (takesSegments ? segments : []))
     }
 
     static func properties(_ kind: Kind) -> [UInt8] {

@@ -34,6 +34,8 @@ package struct ExecutorInput: ~Copyable {
     private var isReadingAttachment = false
     private var attachmentBytes = 0
     private var segments = ReceivedSegments()
+    /// Whether the executor has ever passed a segment.
+    private(set) var hasPassedSegment = false
     /// The attachments that a simulated executor passes in place of segments.
     private var passed: [MessagePart] = []
 
@@ -160,6 +162,7 @@ package struct ExecutorInput: ~Copyable {
             throw WireError("a result of \(count) bytes, for which the worker has no memory or descriptor")
         }
         attachments.append(part)
+        hasPassedSegment = true
         move((bodyEnd + 8)..<filled, to: bodyEnd)
         filled -= 8
     }

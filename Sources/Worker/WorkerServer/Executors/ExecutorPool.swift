@@ -161,6 +161,19 @@ final class ExecutorPool {
         }
     }
 
+    /// Divides the bytes among the executors that have returned large values. The others keep no segments.
+    func limitSpareSegments(to bytes: Int) {
+        var writers = 0
+        for case let process? in processes where process.input.hasPassedSegment { writers += 1 }
+        guard writers > 0 else { return }
+        let share = SpareSegments.rounded(bytes / writers)
+        for case let process? in processes where process.input.hasPassedSegment {
+            guard process.spareLimit != share, process.output.takesReusable else { continue }
+            process.spareLimit = share
+            process.write(.spareLimit) { $0.uint64(UInt64(share)) }
+        }
+    }
+
     func flush(_ poller: borrowing Poller) {
         for case let process? in processes where !process.output.isEmpty { flush(process, poller) }
     }

@@ -26,7 +26,11 @@ final class ExecutorProcess {
     /// When the process must have ended after it closed its socket.
     var closeDeadline = Instant.distantFuture
     /// What the executor reported when it became ready; empty before.
-    var fields: [Field] = []
+    var fields: [Field] = [] {
+        didSet { output.takesReusable = fields["reusable"] != nil }
+    }
+    /// The bytes of spare segments that it was last allowed to keep.
+    var spareLimit = 0
     /// If so, the end of its journal is reserved for a call that it has not announced.
     var takesDirectCalls = false
     /// Whether the worker has warned that it drops the metrics of this process.

@@ -420,7 +420,8 @@ private func readAsWhatItSays(_ bytes: RawSpan) throws {
         _ = try body.fields(count: count)
     case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .accepted,
         .cancel, .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment,
-        .memory, .recorded, .forgetOptions, .suspend, .directOffer, .directEnd, .directAttempt:
+        .memory, .recorded, .forgetOptions, .suspend, .directOffer, .directEnd, .directAttempt,
+        .spareLimit:
         break
     }
 }

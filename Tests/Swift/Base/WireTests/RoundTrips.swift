@@ -144,7 +144,7 @@ extension RoundTrip {
         case .backends: writer.backendNames(try body.backendNames())
         case .function, .setup, .workerSetup, .forgetFunction, .forgetSession, .forgetWorkerFunction, .cancel,
             .release, .want, .expect, .skip, .drain, .failed, .shutdown, .devices, .forgetSegment, .memory,
-            .forgetOptions, .suspend, .directOffer, .directEnd, .directAttempt:
+            .forgetOptions, .suspend, .directOffer, .directEnd, .directAttempt, .spareLimit:
             break
         }
         // The receivers decide whether further bytes are allowed.

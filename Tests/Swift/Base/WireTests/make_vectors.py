@@ -394,6 +394,7 @@ def executor_records() -> None:
     body = struct.pack("<II", 5, 0) + b"0,GPU"
     write("devices", [case("two", record("devices", body), {"text": "0,GPU"})])
     write("forgetSegment", [case("one", record("forgetSegment", struct.pack("<Q", 7)), {"segment": 7})])
+    write("spareLimit", [case("one", record("spareLimit", struct.pack("<Q", 4096)), {"bytes": 4096})])
 
 
 def neutral() -> None:

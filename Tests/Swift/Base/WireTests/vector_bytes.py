@@ -68,6 +68,7 @@ RECORDS = {
     "shutdown": 67,
     "devices": 68,
     "forgetSegment": 69,
+    "spareLimit": 70,
 }
 SESSION = 0x0123456789ABCDEF
 OTHER = 0xFEDCBA9876543210

@@ -43,6 +43,26 @@ def memory_bytes(root: str = "") -> int:
     return size
 
 
+def available_bytes(root: str = "") -> int:
+    """The memory that the machine has left, or a group of this process if that is less; 0 if unknown."""
+    left = _number_after("MemAvailable:", f"{root}/proc/meminfo") << 10
+    for folder in _groups(root, "memory"):
+        words = _words(f"{folder}/memory.max") or _words(f"{folder}/memory.limit_in_bytes")
+        if words and words[0].isdecimal():
+            charged = _words(f"{folder}/memory.current") or _words(f"{folder}/memory.usage_in_bytes") or ["0"]
+            # The kernel drops the page cache when the memory is needed.
+            cache = sum(
+                _number_after(f"{use}_file", f"{folder}/memory.stat") for use in ("active", "inactive")
+            )
+            left = min(left, max(0, int(words[0]) - int(charged[0]) + cache))
+    return left
+
+
+def _number_after(key: str, path: str) -> int:
+    words = _words(path)
+    return int(words[words.index(key) + 1]) if key in words else 0
+
+
 def _groups(root: str, controller: str) -> list[str]:
     """The folders of this process's groups and of all groups above them, whose limits apply too.
 

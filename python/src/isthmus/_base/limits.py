@@ -19,6 +19,22 @@ SEGMENT_FILL_STEP_BYTES: Final = 4 << 20
 SEGMENT_TWO_THREADS_BYTES_MIN: Final = 32 << 20
 #: Segments take at most one in so many of the program's descriptors.
 SEGMENT_DESCRIPTOR_SHARE: Final = 4
+#: The segments that a program keeps to fill them again, and the sizes that it remembers.
+SPARE_SEGMENTS_MAX: Final = 8
+#: A segment that was not filled for this time is given up.
+SPARE_SEGMENT_IDLE_SECONDS: Final = 3.0
+#: How often a program with spare segments looks at their age, and at the memory that is left.
+SPARE_SEGMENT_CHECK_SECONDS: Final = 0.25
+#: A spare segment is filled in steps of at most this size. Only for copies of hundreds of MiB does `memmove`
+#: bypass the cache, which saves a third of the time.
+SPARE_SEGMENT_STEP_BYTES: Final = 512 << 20
+#: The same inside a task, whose memory limit counts a step while it is written.
+SPARE_SEGMENT_STEP_IN_TASK_BYTES: Final = 4 << 20
+#: The holders of the last argument often let go just after its result has arrived. A writer waits a second
+#: for so many bytes of a segment, which is at most a tenth of the time of filling a new one.
+SPARE_SEGMENT_BYTES_PER_SECOND_OF_WAITING: Final = 100e9
+#: It tries again at this interval, and does not wait for a segment that is worth less.
+SPARE_SEGMENT_RETRY_SECONDS: Final = 0.0005
 
 # Frames and payloads. The scheduler has the same limits.
 ATTACHMENT_BYTES_MAX: Final = payload_limit.PROTOCOL_BYTES_MAX

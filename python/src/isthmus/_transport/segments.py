@@ -1,53 +1,45 @@
 """Shared memory for large values, which a Unix socket passes on without a copy.
 
-A segment is a sealed file without a name (memfd_create(2)). No process can change it, and the system frees it
-when its last user has gone, however that user ended.
+A segment is a sealed file without a name (memfd_create(2)). It does not change while anybody holds it, and
+the system frees it when its last user has gone, however that user ended. Its writer may be that last user;
+see `spares`.
 """
 
 from __future__ import annotations
 
 import _thread
 import contextlib
-import ctypes
 import fcntl
+import functools
+import math
 import mmap
 import os
 import resource
 import select
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from .._base import limits
 from .._protocol.wire import Bytes
+from . import mappings
+from .spares import Refill, owning, spares
 
 if TYPE_CHECKING:
     from _typeshed import HasFileno
 
-# Constants of Linux, which not every build of Python has.
-_ADD_SEALS, _GET_SEALS, _SEALS = 1033, 1034, 0b1111
-_FIXED, _NORESERVE = 0x10, 0x4000
-_CLOSE_ON_EXEC, _ALLOW_SEALING = 1, 2
-_POPULATE_READ, _COLLAPSE = 22, 25
-_HUGE_PAGE = 2 << 20
-
-_libc: Final = ctypes.CDLL(None, use_errno=True)
-_HAS_SEGMENTS: Final = hasattr(_libc, "memfd_create") and hasattr(select, "epoll")
-_mmap: Final = _libc.mmap
-_mmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_long]
-_mmap.restype = ctypes.c_void_p
-# Unlike the method of `mmap`, this releases the GIL.
-_madvise: Final = _libc.madvise
-_madvise.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int]
+_HAS_SEGMENTS: Final = hasattr(mappings.libc, "memfd_create") and hasattr(select, "epoll")
 
 
 class _Shared(mmap.mmap):
     """The mapping of a segment that this process has made, and can pass on."""
 
-    #: Only closes the descriptor when it is freed. A `__del__` would swallow a Ctrl-C, and a file would warn.
+    #: Closes the descriptor when it is freed.
     owner: HasFileno
     #: The size of the segment in bytes.
     count: int
+    #: Whether it may be filled again when nobody holds it. Releases up to 0.4.0 refuse such a segment.
+    is_reusable: bool
 
 
 def snapshot(data: Bytes) -> Bytes:
@@ -69,30 +61,47 @@ def joined(pieces: Sequence[Bytes]) -> Bytes:
 
 def _create(pieces: list[memoryview]) -> memoryview:
     count = sum(map(len, pieces))
-    pages = _Shared(-1, _room(count), mmap.MAP_PRIVATE | _NORESERVE)
-    pages.count = count
-    # The Python of conda-forge has no `os.memfd_create`.
-    file = _libc.memfd_create(b"isthmus-value", _CLOSE_ON_EXEC | _ALLOW_SEALING)
-    if file < 0:
-        raise OSError(ctypes.get_errno(), "a segment cannot be created")
-    if sys.platform == "linux":
-        pages.owner = select.epoll.fromfd(file)
-    # A new descriptor has the lowest free number.
-    if file >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // limits.SEGMENT_DESCRIPTOR_SHARE:
-        raise OSError("the program needs the remaining descriptors")
-    os.ftruncate(file, count)
-    view = _map(file, pages, count)
-    _fill(file, view, pieces)
-    fcntl.fcntl(file, _ADD_SEALS, _SEALS)
+    if refill := spares.claim(count):
+        view = _view(refill.claim, count, is_reusable=True)
+        _fill(count, _refill_step(count), functools.partial(_copy_step, refill, pieces))
+        return view.toreadonly()
+    file = owning(mappings.memory_file(b"isthmus-value"))
+    os.ftruncate(file.fileno(), count)
+    view = _view(file, count, is_reusable=False)
+    _fill(count, limits.SEGMENT_FILL_STEP_BYTES, functools.partial(_write_step, file, view, pieces))
+    if first := spares.keep(file, count):
+        return _view(first, count, is_reusable=True).toreadonly()
+    fcntl.fcntl(file, mappings.ADD_SEALS, mappings.SEALS_OF_SIZE | mappings.SEAL_WRITE)
     return view.toreadonly()
 
 
-def _fill(file: int, mapping: memoryview, pieces: list[memoryview]) -> None:
-    """Copy the data into the file, like `segment.c`.
+def _refill_step(count: int) -> int:
+    """The size of equal steps in whole huge pages, of which two threads get the same number."""
+    if count < limits.SEGMENT_TWO_THREADS_BYTES_MIN:
+        return count
+    is_in_task = "_isthmus" in sys.modules
+    most = limits.SPARE_SEGMENT_STEP_IN_TASK_BYTES if is_in_task else limits.SPARE_SEGMENT_STEP_BYTES
+    steps = 2 * math.ceil(count / (2 * most))
+    return math.ceil(count / steps / mappings.HUGE_PAGE) * mappings.HUGE_PAGE
 
-    After an interrupt, the second thread may write one more step. `mapping` keeps the file open for it.
+
+def _view(file: HasFileno, count: int, *, is_reusable: bool) -> memoryview:
+    # A new descriptor has the lowest free number.
+    if file.fileno() >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // limits.SEGMENT_DESCRIPTOR_SHARE:
+        raise OSError("the program needs the remaining descriptors")
+    pages = _Shared(-1, mappings.room(count), mappings.PRIVATE)
+    pages.owner = file
+    pages.count = count
+    pages.is_reusable = is_reusable
+    return mappings.map_file(file.fileno(), pages, count)
+
+
+def _fill(count: int, step: int, write_step: Callable[[int, int], None]) -> None:
+    """Have a segment written in steps, like `segment.c`.
+
+    After an interrupt, the second thread may write one more step. `write_step` must keep its file open.
     """
-    starts = list(range(0, len(mapping), limits.SEGMENT_FILL_STEP_BYTES))[::-1]
+    starts = list(range(0, count, step))[::-1]
     unwritten = set(starts)
     is_helping = _thread.allocate_lock()
 
@@ -102,7 +111,7 @@ def _fill(file: int, mapping: memoryview, pieces: list[memoryview]) -> None:
                 start = starts.pop()
             except IndexError:
                 return
-            _write_step(file, mapping, start, pieces)
+            write_step(start, min(start + step, count))
             unwritten.discard(start)
 
     def assist() -> None:
@@ -110,7 +119,7 @@ def _fill(file: int, mapping: memoryview, pieces: list[memoryview]) -> None:
             write()
 
     try:
-        if len(mapping) >= limits.SEGMENT_TWO_THREADS_BYTES_MIN:
+        if count >= limits.SEGMENT_TWO_THREADS_BYTES_MIN:
             with contextlib.suppress(RuntimeError):
                 _thread.start_new_thread(assist, ())
         write()
@@ -121,54 +130,57 @@ def _fill(file: int, mapping: memoryview, pieces: list[memoryview]) -> None:
             raise OSError("a segment cannot be filled")
 
 
-def _write_step(file: int, mapping: memoryview, start: int, pieces: list[memoryview]) -> None:
-    """Write to a part of the file, in huge pages. If the system refuses those, it only takes longer."""
-    end = min(start + limits.SEGMENT_FILL_STEP_BYTES, len(mapping))
-    address, length = _address(mapping) + start, (end - start) // _HUGE_PAGE * _HUGE_PAGE
+def _write_step(file: HasFileno, mapping: memoryview, pieces: list[memoryview], start: int, end: int) -> None:
+    """Write to a part of a new file, in huge pages. If the system refuses those, it only takes longer."""
+    address = mappings.address(mapping) + start
+    length = (end - start) // mappings.HUGE_PAGE * mappings.HUGE_PAGE
     # The system refuses a range without any page.
-    for offset in range(0, length, _HUGE_PAGE):
-        _madvise(address + offset, 1, _POPULATE_READ)
-    _madvise(address, length, _COLLAPSE)
+    for offset in range(0, length, mappings.HUGE_PAGE):
+        mappings.madvise(address + offset, 1, mappings.POPULATE_READ)
+    mappings.madvise(address, length, mappings.COLLAPSE)
     position = 0
     for piece in pieces:
         while start < min(end, position + len(piece)):
-            start += os.pwrite(file, piece[start - position : end - position], start)
+            start += os.pwrite(file.fileno(), piece[start - position : end - position], start)
         position += len(piece)
 
 
-def descriptor_of(view: memoryview) -> int | None:
+def _copy_step(refill: Refill, pieces: list[memoryview], start: int, end: int) -> None:
+    """Overwrite a part of a segment that is claimed."""
+    address = mappings.address(refill.memory) + start
+    length = end - start
+    # Shared memory is mapped writable even for a read, and then many small pages at a time.
+    mappings.madvise(address, length, mappings.POPULATE_READ)
+    position = 0
+    for piece in pieces:
+        if start < min(end, position + len(piece)):
+            part = piece[start - position : end - position]
+            mappings.copy(part, refill.memory[start : start + len(part)])
+            start += len(part)
+        position += len(piece)
+    # Mapped pages would count as resident memory, and therefore towards the memory limit of a task. The
+    # small pages behind the last huge one stay, because mapping them takes as long as copying several MB.
+    mappings.madvise(address, length - length % mappings.HUGE_PAGE, mappings.DISCARD)
+
+
+def descriptor_of(view: memoryview, *, may_be_reusable: bool = True) -> int | None:
     """The descriptor of a `snapshot` in a segment. It is valid while the view exists."""
     pages = view.obj
-    return pages.owner.fileno() if isinstance(pages, _Shared) and pages.count == len(view) else None
+    if not isinstance(pages, _Shared) or pages.count != len(view):
+        return None
+    return pages.owner.fileno() if may_be_reusable or not pages.is_reusable else None
 
 
 def view_of(descriptor: int) -> memoryview | None:
     """Map a received segment with copy on write, and close the descriptor. None if that is impossible."""
     try:
-        if fcntl.fcntl(descriptor, _GET_SEALS) & _SEALS != _SEALS:
+        seals = fcntl.fcntl(descriptor, mappings.GET_SEALS)
+        is_protected = seals & (mappings.SEAL_WRITE | mappings.SEAL_FUTURE_WRITE)
+        if not is_protected or seals & mappings.SEALS_OF_SIZE != mappings.SEALS_OF_SIZE:
             return None
         count = os.fstat(descriptor).st_size
-        return _map(descriptor, mmap.mmap(-1, _room(count), mmap.MAP_PRIVATE | _NORESERVE), count)
+        return mappings.map_file(descriptor, mmap.mmap(-1, mappings.room(count), mappings.PRIVATE), count)
     except OSError:
         return None
     finally:
         os.close(descriptor)
-
-
-def _room(count: int) -> int:
-    """The address space for a segment. A huge page is only mapped as a whole at a multiple of its size."""
-    return count if count < _HUGE_PAGE else count + _HUGE_PAGE
-
-
-def _map(descriptor: int, pages: mmap.mmap, count: int) -> memoryview:
-    """Replace pages by those of a file. Python's own `mmap` would keep a descriptor for each value."""
-    skipped = -_address(pages) % _HUGE_PAGE if len(pages) > count else 0
-    start = _address(pages) + skipped
-    flags = mmap.MAP_PRIVATE | _NORESERVE | _FIXED
-    if _mmap(start, count, mmap.PROT_READ | mmap.PROT_WRITE, flags, descriptor, 0) != start:
-        raise OSError(ctypes.get_errno(), "a segment cannot be mapped")
-    return memoryview(pages)[skipped : skipped + count]
-
-
-def _address(memory: mmap.mmap | memoryview) -> int:
-    return ctypes.addressof(ctypes.c_char.from_buffer(memory))
