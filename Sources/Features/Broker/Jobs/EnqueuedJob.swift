@@ -62,6 +62,7 @@ final class EnqueuedJob: Waiting {
 
         /// For new work, whose attempts go on counting.
         var forgiven: Past { Past(attempt: attempt, snoozes: snoozes) }
+        var withoutLosses: Past { Past(attempt: attempt, snoozes: snoozes, retriesLeft: retriesLeft) }
     }
 
     /// Its unfinished task.
@@ -117,9 +118,14 @@ final class EnqueuedJob: Waiting {
     var outcome: [EncodedValue] = []
     var output: [EncodedValue] = []
     var finished: Finished?
+    /// A row has the first if it is a job that has used steps, and the second if it is a step.
+    var steps: JobSteps?
+    var step: StepOfJob?
 
     var wait: Wait
     var isCancelled = false
+    /// Whether its task was cancelled unless it has begun, by a request for many jobs.
+    var isUnwanted = false
     /// Whether its function may have been called since it was enqueued or retried.
     var hasBegun = false
     /// The state in which `JobAccounts` has counted it.
@@ -132,8 +138,6 @@ final class EnqueuedJob: Waiting {
 
     /// Whether the starter has seen that its time has come.
     var isDue = false
-    /// Whether its task was cancelled unless it has begun, by a request for many jobs.
-    var isUnwanted = false
     /// Whether it waits for a duration and not for a time, and how far the clock was set back meanwhile.
     var hasDelay = false
     var clockSteps: Microseconds = 0
@@ -160,6 +164,7 @@ final class EnqueuedJob: Waiting {
         let names = id.utf8.count + key.utf8.count + path.utf8.count + rules.limit.utf8.count
         return Limits.serviceRowBytes + names + error.utf8.count + progress.message.utf8.count + errorBytes
             + (arguments?.bytes.count ?? 0) + outcome.byteCount + output.byteCount
+            + (steps?.bytes ?? step?.bytes ?? 0)
     }
 
     /// A job without a delay does not wait for a clock that was set back.
@@ -196,6 +201,7 @@ final class EnqueuedJob: Waiting {
     /// Empty if only time has to pass.
     private func whyWaiting(at now: Microseconds) -> String {
         let retried = wait == .backoff ? "attempt \(past.attempt) has failed, and is retried: \(error)" : ""
+        if awaitsSteps, let name = steps?.awaited.min() { return "it waits for the step '\(name)'" }
         if now < notBefore { return retried }
         if let trouble = definition?.trouble { return trouble }
         if needsPlace { return "all places of the limit \(rules.limit) are taken" }
@@ -217,7 +223,9 @@ final class EnqueuedJob: Waiting {
             "done": count(progress.done), "total": count(progress.total),
             "message": .string(progress.message),
             "error": text(why), "number": .int(number), "path": .string(path), "snoozes": .int(past.snoozes),
-            "limit": text(rules.limit), "idempotent": .bool(definition?.isIdempotent ?? true),
+            "limit": text(rules.limit),
+            "idempotent":
+                .bool(step?.request.isIdempotent ?? definition?.isIdempotent ?? true),
         ]
         return .map(fields.map { NeutralPair(.string($0), $1) } + more)
     }
