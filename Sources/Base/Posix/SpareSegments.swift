@@ -116,8 +116,12 @@ package final class SpareSegments: Sendable {
         return nil
     }
 
-    /// Half of the memory that the machine or the container has left.
+    /// Half of the memory that the machine or the container has left; nothing if the mappings would take from
+    /// a limited address space.
     private static func affordableBytes(_ meter: MachineMeter) -> Int {
+        var limit = rlimit()
+        let kind = __rlimit_resource_t(RLIMIT_AS.rawValue)
+        guard unsafe getrlimit(kind, &limit) == 0, limit.rlim_cur == rlim_t.max else { return 0 }
         let memory = meter.memory
         return Int(clamping: (memory.totalBytes - memory.usedBytes) / 2)
     }

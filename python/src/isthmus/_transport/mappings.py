@@ -68,8 +68,8 @@ def copy(source: memoryview, target: memoryview) -> None:
         raise ValueError(f"{len(source)} bytes cannot replace {len(target)}")
     # `address` refuses memory that is read-only. The first field of a `Py_buffer` is the address.
     buffer = (ctypes.c_void_p * _BUFFER_WORDS)()
-    _get_buffer(source, buffer, 0)
     try:
-        ctypes.memmove(address(target), buffer[0], len(source))
+        _get_buffer(source, buffer, 0)
+        ctypes.memmove(address(target), ctypes.c_void_p(buffer[0]), len(source))
     finally:
         _release_buffer(buffer)

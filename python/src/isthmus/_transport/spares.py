@@ -14,6 +14,7 @@ import fcntl
 import functools
 import mmap
 import os
+import resource
 import select
 import sys
 import time
@@ -156,6 +157,9 @@ class _Spares:
 
 
 def _affordable_bytes() -> int:
+    """Half of the memory that is left; nothing if the mappings would take from a limited address space."""
+    if resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY:
+        return 0
     return machine.available_bytes() // 2
 
 
