@@ -122,6 +122,7 @@ package struct SchedulerLoop: ~Copyable {
         recovery.takeStateEvents()
         guard recovery.offered == nil else { return }
         input.takeEvents()
+        if shutdown.stopsWithProgram() { return }
         guard isLeader else {
             if mayHaveRequests, !isRetired { desk.takeRequests() }
             results.batches.followBatches()
@@ -147,6 +148,7 @@ package struct SchedulerLoop: ~Copyable {
         shutdown.proceedWithStop()
         acceptor.flush(now: now)
         recovery.recordKeys()
+        if hosting.isInUse { hosting.tendDelayedCommits() }
         telemetry.observe()
     }
 

@@ -38,7 +38,6 @@ def charge(folder):
 
 
 def order(folder, cooling=DAY, **options):
-    (folder / "pid").write_text(str(os.getpid()))
     receipt = step("charge", charge, folder, **options).result()
     label = step("route", swift("total"), [2, 3])
     sleep("cool off", cooling)
@@ -55,6 +54,15 @@ def crashing(folder, times):
     return "done"
 
 
+def joining(folder):
+    """It dies while its step runs, and lets the step end only when it has asked for it again."""
+    charging = step("charge", charge, folder)
+    tasks.wait_for_file(folder / "log")
+    crashing(folder, 1)
+    (folder / "hold-charge").unlink(missing_ok=True)
+    return charging.result()
+
+
 def with_fallback(folder):
     try:
         card = step("first", note, folder, "first", "first").result()
@@ -65,6 +73,18 @@ def with_fallback(folder):
     except ConnectionError:
         step("tell", note, folder, "tell").result()
         raise
+
+
+class Unreadable:
+    def __reduce__(self):
+        return int, ("no number",)
+
+
+def unreadable(folder):
+    try:
+        step("first", Unreadable).result()
+    except Exception:
+        step("second", note, folder, "second").result()
 
 
 def unread(folder):
@@ -135,8 +155,30 @@ def in_threads(folder):
         return late.result()
 
 
+def with_lock(folder):
+    timer = threading.Timer(2.5, (folder / "hold-slow").unlink)
+    timer.daemon = True
+    timer.start()
+    with isthmus.current().lock("account"):
+        tasks.append(folder / "log", "locked")
+        step("slow", note, folder, "slow").result()
+
+
+def scaled_twice():
+    """Its function is sent by value, with the global that it reads."""
+    space = {"FACTOR": 1, "__name__": "__main__"}
+    exec("def scaled(number): return FACTOR * number", space)
+    values = []
+    for number in range(4):
+        space["FACTOR"] = 1 + number // 2
+        values.append(step(f"s{number}", space["scaled"], 10).result())
+    return values
+
+
 async def gathering(folder):
     async def chain():
+        assert await isthmus.step_id_async("c0") == isthmus.step_id("c0")
+        assert await step("none", abs, 0).exception_async() is None
         return sum([await step(f"c{number}", note, folder, f"c{number}", number) for number in range(3)])
 
     return await asyncio.gather(isthmus.sleep_async("long", DAY), chain(), return_exceptions=True)
@@ -146,7 +188,10 @@ async def with_timeout(folder):
     try:
         return await asyncio.wait_for(step("slow", note, folder, "slow").result_async(), 1.5)
     except asyncio.TimeoutError:
-        (folder / "hold-slow").unlink()
+        # The job then waits for the step for longer than it otherwise would with a process.
+        timer = threading.Timer(1.5, (folder / "hold-slow").unlink)
+        timer.daemon = True
+        timer.start()
         return "late"
 
 
