@@ -290,7 +290,7 @@ final class JobState {
         if job.definition !== definition { move(job, to: definition) }
         job.arguments = arguments
         job.past = job.past.forgiven
-        job.steps?.areOutdated = true
+        if let steps = job.steps { steps.areOutdated = true }
         job.changeRun { run in
             run.isRecalled = true
             run.nextDue = due
@@ -388,7 +388,7 @@ final class JobState {
             job.openSteps().isSuspended = true
             job.openSteps().awaited = Set(names)
         case .mismatch(let why): job.openSteps().mismatch = why
-        case .handle: job.step?.isHandled = true
+        case .handle: if let step = job.step { step.isHandled = true }
         case .awaitSteps(let past):
             let steps = job.openSteps()
             let awaited = steps.awaited

@@ -2,8 +2,8 @@
 //
 // A job has the version of the release that wrote it. Version 2 adds how long it is kept after a failure, its
 // client and its module. Version 3 adds the hold of its key and its limit, and with it come the kinds `wait`,
-// `begin`, `recall`, `unwanted`, `replace`, `hold` and `unhold`. Earlier versions have also stored the sessions
-// of each definition, which are not needed.
+// `begin`, `recall`, `unwanted`, `replace`, `hold` and `unhold`. Earlier versions have also stored the
+// sessions of each definition, which are not needed.
 
 import Services
 import TaskModel

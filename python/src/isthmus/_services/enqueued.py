@@ -38,8 +38,8 @@ class JobStatus:
 
     #: The id to pass to `Client.job`.
     id: str
-    #: "scheduled" during its delay, a snooze or a sleep; "waiting" for a retry, a step, its rate, its limit or
-    #: a slot; "running"; and finally "succeeded", "failed" or "cancelled".
+    #: "scheduled" during its delay, a snooze or a sleep; "waiting" for a retry, a step, its rate, its limit
+    #: or a slot; "running"; and finally "succeeded", "failed" or "cancelled".
     state: State
     #: The name of its function.
     function: str

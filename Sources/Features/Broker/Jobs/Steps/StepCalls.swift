@@ -124,7 +124,7 @@ extension Jobs {
         }
         if steps.byName[name] == nil { try add(asked, to: job, for: call, host) }
         guard let step = steps.byName[name] else { return host.answer(call, .null) }
-        step.step?.asked = (task, call.id)
+        if let own = step.step { own.asked = (task, call.id) }
         let waits =
             step.end == nil && asked.sleep == nil && steps.unfinished <= Limits.waitingStepCallsMax
             && asked.offset == 0 && call.valueBytes <= Limits.waitingStepBytesMax
