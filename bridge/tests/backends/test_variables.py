@@ -110,6 +110,18 @@ def test_the_tasks_that_a_call_starts_on_ray_have_its_env(with_env, folder):
     assert view.submit(os.getenv, "PATH").result(SECONDS) == "/nowhere"
 
 
+@pytest.mark.engines("ray")
+def test_a_client_is_told_which_variables_the_tasks_that_a_call_starts_on_ray_lack(with_env, log):
+    assert with_env(DATABASE="production").submit(abs, -1).result(SECONDS) == 1
+    assert "env" not in log.text
+    view = with_env(DATABASE="production", PYTHONHASHSEED="1", RAY_SHOP="2", TPU_VISIBLE_CHIPS="3")
+    assert [view.submit(os.getenv, name).result(SECONDS) for name in ("PYTHONHASHSEED", "RAY_SHOP")] == [
+        "1",
+        "2",
+    ]
+    assert log.text.count("do not get PYTHONHASHSEED, RAY_SHOP, TPU_VISIBLE_CHIPS from the env") == 1
+
+
 @pytest.mark.engines("celery")
 def test_a_client_is_told_that_tasks_of_celery_lack_its_env(with_env, log):
     def nested():
@@ -151,6 +163,29 @@ def test_an_idle_process_does_not_keep_the_gpu_from_the_next_call(with_env, engi
     # Two of these meet on one worker.
     for name in "abc" if engine.name == "dask" else "ab":
         with_env(OWNER=name).options(resources={"gpu": 1}).submit(use_gpu).result(SECONDS)
+
+
+@pytest.mark.engines("dask")
+def test_a_worker_of_dask_does_not_keep_the_gpu_of_a_client_without_an_env(with_env, log):
+    def place():
+        import distributed
+
+        client, address = distributed.get_client(), distributed.get_worker().address
+        return os.getpid(), client.run(os.getpid, workers=[address])[address]
+
+    plain = with_env().options(resources={"gpu": 1})
+    other = with_env(OWNER="other").options(resources={"gpu": 1})
+
+    # The cluster has two workers, and Dask takes them in turns or stays with one.
+    def ends_it():
+        processes = dict(plain.submit(place).result(SECONDS)[::-1] for _ in range(2))
+        assert processes.keys().isdisjoint(processes.values())
+        process = processes.get(other.submit(os.getppid).result(SECONDS))
+        assert process is None or not is_alive(process)
+        return process
+
+    eventually(ends_it, "both clients use one worker", SECONDS)
+    assert "env" not in log.text
 
 
 @pytest.mark.engines("ray")

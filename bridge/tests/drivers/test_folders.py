@@ -168,6 +168,37 @@ def test_tasks_of_ray_have_the_folder_and_variables_and_do_not_wait_for_declared
     ]
 
 
+AWAITING = """
+import asyncio, sys, ray
+
+class Errors:
+    def write(self, text):
+        if "wait for ever" in text:
+            loop.call_soon_threadsafe(waiting.cancel)
+        return sys.__stderr__.write(text)
+
+    def __getattr__(self, name):
+        return getattr(sys.__stderr__, name)
+
+async def work():
+    await ray.remote(resources={"tape": 1})(lambda: 1).remote()
+
+ray.init(resources={"tape": 1})
+loop = asyncio.new_event_loop()
+waiting = loop.create_task(work())
+sys.stderr = Errors()
+loop.run_until_complete(asyncio.wait([waiting]))
+print("[]")
+"""
+
+
+@ray_only
+def test_a_driver_that_awaits_a_declared_resource_warns(driving, caplog):
+    run(driving, AWAITING)
+    words = "this driver may wait for ever: Ray waits for tape=1"
+    eventually(lambda: words in caplog.text, "the client warns")
+
+
 DEVICES = """
 import json, os, warnings, ray
 

@@ -10,6 +10,7 @@ import functools
 import multiprocessing
 import os
 import signal
+import sys
 import threading
 from multiprocessing.process import AuthenticationString  # type: ignore[attr-defined]
 from types import CodeType
@@ -21,7 +22,7 @@ from isthmus_bridge.tasks.children import adapt
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["Shutdown", "causes", "children", "foreseen_limit", "limit_behind"]
+__all__ = ["Shutdown", "causes", "children", "engine_state", "foreseen_limit", "limit_behind"]
 
 _ENDING_SIGNALS = (signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGINT)
 _NEEDS_MAIN_THREAD = ("only works in main thread", "There is no current event loop in thread 'isthmus-call'")
@@ -121,6 +122,13 @@ def causes(error: BaseException) -> Iterator[BaseException]:
             waiting += [one.__context__, one.__cause__]
             if isinstance(one, _GROUP):
                 waiting += one.exceptions
+
+
+def engine_state() -> tuple[Any, dict[str, Any]] | None:
+    """The state that Dask keeps per thread, for example the key of the task."""
+    module = sys.modules.get("distributed.worker")
+    state = getattr(module, "thread_state", None)
+    return None if state is None else (state, dict(state.__dict__))
 
 
 def limit_behind(error: BaseException) -> str:

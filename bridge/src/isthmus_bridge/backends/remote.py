@@ -160,20 +160,27 @@ def run(
     given: dict[str, Any] | None = None,
     replies: Sequence[Packed] = (),
     process: Callable[[dict[str, str]], own_processes.Process] = own_processes.Child,
+    uses_gpus: bool = False,
+    warning: str = "",
 ) -> Packed:
     """Run the calls of a `task`. Returns a `Result` for each, or None for one that was not started.
 
     `signals` are those that can stop a call here; `ask` then returns which calls have to stop. `is_alone`
     says that this process runs one call at a time, which is always true on the main thread. `given` contains
     the values of `references`. `replies` are earlier ones that contain values for these calls; see `kept`.
-    `process` makes a process for the calls of a client with an `env`.
+    `process` makes a process for the calls of a client with an `env`. Calls that have `uses_gpus` always get
+    one, because only the end of a process frees a GPU. The client logs `warning` with the value of a call.
     """
     head, functions, work = unpack(packed)
+    if uses_gpus:
+        head = head._replace(variables=head.variables or variables.WITHOUT_ENV)
+        own_processes.take_gpus(head.variables)
     is_here = variables.are_here(head.variables)
     if replies and is_here:
         found = [unpack(reply) for reply in replies]
         work = [one._replace(values=tuple(kept.find(value, found) for value in one.values)) for one in work]
     here = _Run(head, functions, work, given)
+    here.warning = warning
     _runs[name] = here
     if ask is not None:
         here.order = ask(name)
@@ -236,6 +243,7 @@ class _Run:
         self.functions = functions
         self.work = work
         self.given = given
+        self.warning = ""
         self.results: list[Result | None] = [None] * len(work)
         self.current = -1
         """The index of the running call; -1 between calls."""
@@ -264,7 +272,7 @@ class _Run:
         try:
             reply: Packed = own_processes.run(self.head.variables, make, request, lambda: self.order)
         except ConnectionError as error:
-            words = f"the process for the env of its client has died on the engine: {error}"
+            words = f"the process that ran it on the engine has died: {error}"
             return _pack([Result(base.LOST, base.EXECUTOR_CRASHED, words, ())] * len(self.work))
         except own_processes.StartError as error:
             return _pack([_refused(f"with the env of its client, {error}")] * len(self.work))
@@ -310,6 +318,7 @@ class _Run:
             if index in self.order.waiting:
                 continue
             here = engine_calls.EngineCall(work.attempt, is_repeated=work.can_move and work.is_idempotent)
+            here.warning = self.warning
             try:
                 keeper.begin(here, is_alone=is_alone)
                 self.started = time.monotonic()
@@ -331,7 +340,7 @@ class _Run:
 
     def run_beside(self, *, is_alone: bool) -> None:
         """Run all calls in another thread, and supervise it."""
-        state = _engine_state()
+        state = hosting.engine_state()
 
         def serve() -> None:
             # Shared globals belong to a single thread; see `pickles.namespaces`.
@@ -426,13 +435,6 @@ class _Run:
 class _TimeIsUp(TaskCancelled):
     def __init__(self) -> None:
         super().__init__(TIMED_OUT)
-
-
-def _engine_state() -> tuple[Any, dict[str, Any]] | None:
-    """The state that Dask keeps per thread, for example the key of the task."""
-    module = sys.modules.get("distributed.worker")
-    state = getattr(module, "thread_state", None)
-    return None if state is None else (state, dict(state.__dict__))
 
 
 def _shared_result(result: Result) -> Result:

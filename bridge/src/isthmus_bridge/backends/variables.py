@@ -21,9 +21,11 @@ if TYPE_CHECKING:
 
     from isthmus_bridge.backends.base import Setup
 
-__all__ = ["DIGEST", "are_here", "of_session", "warn_of_nested"]
+__all__ = ["DIGEST", "WITHOUT_ENV", "are_here", "env_of", "of_session", "warn_of_nested"]
 
 DIGEST: Final = "ISTHMUS_ENV_DIGEST"
+WITHOUT_ENV: Final = {DIGEST: "none"}
+"""The variables of a process for calls that need one of their own, although their clients have no `env`."""
 _SHIPMENTS_MAX: Final = 256
 """So many decoded setups are kept. Beyond that, a setup is decoded again for each group of calls."""
 _SHIPMENT_BYTES_MAX: Final = 1 << 20
@@ -32,8 +34,8 @@ _SALT: Final = os.urandom(16)
 """Whoever sees only the digest must not be able to test guesses of a password with it."""
 
 
-def of_session(setups: Sequence[Setup]) -> dict[str, str]:
-    """The variables with which a process for this session starts; empty if the engine's own will do."""
+def env_of(setups: Sequence[Setup]) -> dict[str, str]:
+    """The `env` of the client that has these setups."""
     found: dict[str, str] = {}
     for function, arguments in setups:
         codec, data, buffers = arguments
@@ -42,6 +44,12 @@ def of_session(setups: Sequence[Setup]) -> dict[str, str]:
             decode = _kept_env if memoryview(data).nbytes <= _SHIPMENT_BYTES_MAX else _env
             found |= decode(codec, bytes(data), function is None)
     found.pop(LEVEL_VARIABLE, None)
+    return found
+
+
+def of_session(setups: Sequence[Setup]) -> dict[str, str]:
+    """The variables with which a process for this session starts; empty if the engine's own will do."""
+    found = env_of(setups)
     if not found:
         return {}
     digest = hashlib.blake2b(ascii(sorted(found.items())).encode(), digest_size=16, key=_SALT).hexdigest()
@@ -55,7 +63,9 @@ def are_here(variables: dict[str, str]) -> bool:
 
 
 def warn_of_nested(engine: str) -> None:
-    """The running call, whose client has an `env`, may send tasks to its engine."""
+    """The running call, which has a process of its own, may send tasks to its engine."""
+    if os.environ.get(DIGEST) == WITHOUT_ENV[DIGEST]:
+        return
     engine_calls.warn(
         f"tasks that a call sends to {engine} itself do not get the env of its client, but run with the "
         f"variables of {engine}'s workers. Pass the values as arguments"

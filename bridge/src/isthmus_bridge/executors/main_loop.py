@@ -375,8 +375,7 @@ class Executor:
     def _succeed(self, parts: tuple[results.Part, ...], detail: str = "") -> None:
         if self._log.lines:
             parts = (*parts, (results.LOG_PART, calls.RAW, self._log.take(), ()))
-            detail = detail or guests.take_warnings()
-        self._finish(endings.VALUE, endings.NO_REASON, detail, parts)
+        self._finish(endings.VALUE, endings.NO_REASON, detail or guests.take_warnings(), parts)
 
     def _finish(
         self, status: int, reason: int, detail: str, parts: tuple[results.Part, ...], neutral: bytes = b""

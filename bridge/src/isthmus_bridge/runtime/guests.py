@@ -32,7 +32,7 @@ WARNING = "warning: "
 _WARNINGS_KEPT = 4096
 
 
-#: What `warn_client` has said since the last outcome with a value.
+#: What `send_warning` has said since the last outcome with a value.
 _unsent: list[str] = []
 
 
@@ -41,17 +41,22 @@ def warn_client(text: str) -> None:
     import logging
 
     logging.getLogger("isthmus").warning("%s", text)
+    send_warning(text)
+
+
+def send_warning(text: str) -> None:
+    """Let the client log a warning with the next value. It logs each text once."""
     if engine_calls.warn(text):
         return
     guest = running()
-    if guest is None:
-        _unsent.append(text)
-    else:
+    if guest is not None:
         guest.warning = WARNING + text
+    elif text not in _unsent:
+        _unsent.append(text)
 
 
 def take_warnings() -> str:
-    """The detail for an outcome that has those of `warn_client`; empty if there are none."""
+    """The detail for an outcome that has those of `send_warning`; empty if there are none."""
     if not _unsent:
         return ""
     detail = WARNING + ". ".join(_unsent)

@@ -22,6 +22,7 @@ for target in (numpy.zeros((2, 2)), scipy.sparse.lil_array((2, 2))):
         da.store(da.ones((2, 2), chunks=1), target)
     print(target.sum())
 print(da.store(da.ones(2, chunks=1), numpy.zeros(2), return_stored=True).sum().compute())
+da.store(da.ones(2, chunks=1), type("Sink", (), {"__setitem__": lambda *_: None})())
 """
 
 
@@ -39,6 +40,7 @@ def test_a_program_without_a_client_is_told_once_and_loses_no_store(driving):
         "2.0",
     ]
     assert "Only the array that it returns has the values" in done.stderr
+    assert done.stderr.count("writes to copies of this Sink") == 1
     assert done.stderr.count("isthmus: this driver has made no Client") == 1
     assert "DASK_SCHEDULER=threads" in done.stderr
 

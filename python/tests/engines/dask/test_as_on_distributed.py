@@ -24,11 +24,13 @@ import pandas as pd
 import pytest
 import xarray as xr
 from dask.utils import SerializableLock
+from kit.cluster import eventually
 
 import isthmus
 from isthmus import Client
 from isthmus._engines.dask.settings import pickled, warn_of_missing
 from isthmus_bridge.engines.dask import settings as dask_settings
+from isthmus_bridge.runtime.guests import warn_once
 
 LIBRARIES = (
     ["zarr==3.1.6", "tables==3.12.0"] if sys.version_info >= (3, 11) else ["zarr==2.18.3", "tables==3.10.1"]
@@ -101,6 +103,16 @@ def test_writers_take_turns(tmp_path: Path, how: str) -> None:
     assert len(list(tmp_path.iterdir())) == 16
     # A writer that waits starts no further process.
     assert len({one.read_text() for one in tmp_path.iterdir()}) <= 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["whole", "nodes"])
+def test_a_target_of_an_unknown_type_warns_on_dask(
+    ways: Any, name: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    warn_once.cache_clear()
+    ways[name].compute(da.store(da.ones(4, chunks=1), exclusive(tmp_path), compute=False)).result(120)
+    eventually(lambda: "writes to copies of this Target" in caplog.text, "it warns")
 
 
 def test_a_lock_of_isthmus_can_be_given(cluster: Client, tmp_path: Path) -> None:

@@ -116,59 +116,43 @@ SINKS = """
 import os, threading
 import numpy as np
 
-WHOLE, TOTAL, WRITES = np.zeros(4), 0, 0
+WHOLE = np.zeros(4)
 
 class Global:
     def __setitem__(self, index, part):
         WHOLE[index] = part
 
-class Registry:
-    def __init__(self):
-        self.lock, self.parts = threading.Lock(), []
-
-registry = Registry()
-
-def keep(part):
-    with registry.lock:
-        registry.parts.append(part)
-
-class Helped:
+class Computed:
     def __setitem__(self, index, part):
-        self.keep(part)
+        globals()["whole".upper()][index] = part
 
-    def keep(self, part):
-        keep(part)
+class Locked:
+    def __reduce__(self):
+        return Locked, ()
 
-class Attribute:
-    whole = np.zeros(4)
-
-    def __setitem__(self, index, part):
-        self.whole[index] = part
-
-class Single:
     def __init__(self):
+        self.lock = threading.Lock()
         self.values = np.zeros(4)
 
     def __setitem__(self, index, part):
         self.values[index] = part
 
-    def __reduce__(self):
-        return "single"
+class Logging:
+    def __init__(self):
+        self.total = 0
 
-single = Single()
-
-class Summing:
     def __setitem__(self, index, part):
-        global TOTAL
-        TOTAL += int(part.sum())
+        self.total += int(part.sum())
+        with open(os.devnull, "w") as log:
+            log.write("stored")
 
-class Counting:
+class Appending:
+    isthmus_shared = True
+
     def __init__(self, path):
         self.path = path
 
     def __setitem__(self, index, part):
-        global WRITES
-        WRITES += 1
         with open(self.path, "ab") as file:
             file.write(part.tobytes())
 """
@@ -187,27 +171,28 @@ def sinks(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Any, Clien
     del sys.modules["store_sinks"]
 
 
-@pytest.mark.parametrize("name", ["Global", "Helped", "Attribute", "Single"])
-def test_a_target_that_fills_a_global_of_its_module_is_refused(sinks: tuple[Any, Client], name: str) -> None:
+@pytest.mark.parametrize("name", ["Global", "Computed", "Locked", "Logging"])
+def test_a_target_of_an_unknown_type_warns_once(
+    sinks: tuple[Any, Client], name: str, caplog: pytest.LogCaptureFixture
+) -> None:
     module, client = sinks
-    target = module.single if name == "Single" else getattr(module, name)()
-    # The second time, the executor's copy has the values already.
+    warn_once.cache_clear()
     for _ in range(2):
-        with pytest.raises(ValueError, match=f"cannot fill this {name}"):
-            da.store(da.ones(4, chunks=4), target, scheduler=client)
+        da.store(da.ones(4, chunks=1), getattr(module, name)(), scheduler=client)
+    words = f"writes to copies of this {name}"
+    eventually(lambda: words in caplog.text, "it warns")
+    assert caplog.text.count(words) == 1
 
 
-def test_a_doubtful_store_warns_in_the_program(
+def test_a_target_that_is_declared_as_shared_does_not_warn(
     sinks: tuple[Any, Client], tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     module, client = sinks
     warn_once.cache_clear()
-    da.store(da.ones(4, chunks=2), module.Counting(tmp_path / "a"), scheduler=client)
+    da.store(da.ones(4, chunks=2), module.Appending(tmp_path / "a"), scheduler=client)
     assert np.fromfile(tmp_path / "a").tolist() == [1] * 4
-    da.store(da.ones(4, chunks=2), module.Summing(), scheduler=client)
-    eventually(lambda: "own copy of store_sinks.TOTAL" in caplog.text, "it warns of the global")
-    assert "WRITES" not in caplog.text
     da.store(da.ones(4, chunks=2), np.zeros(4), return_stored=True, scheduler=client)
     eventually(
         lambda: "Only the array that it returns has the values" in caplog.text, "it warns of the array"
     )
+    assert "Appending" not in caplog.text

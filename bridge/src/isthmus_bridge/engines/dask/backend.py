@@ -101,11 +101,10 @@ def run_group(name, data, given, replies, *buffers):
     is_alone = worker.state.nthreads == 1 and not is_graph
     own_process = importlib.import_module("isthmus_bridge.engines.dask.own_process")
     task = worker.state.tasks.get(worker.get_current_task())
-    if task is not None and {"GPU", "gpu"} & set(task.resource_restrictions or ()):
-        remote.own_processes.take_gpus(remote.unpack((data, list(buffers)))[0].variables)
+    uses_gpus = task is not None and bool({"GPU", "gpu"} & set(task.resource_restrictions or ()))
     process = functools.partial(own_process.Process, sys.modules["isthmus_boot"].pickles)
     how = {"is_alone": is_alone, "given": given, "replies": replies, "process": process}
-    data, buffers = remote.run(name, (data, list(buffers)), **how)
+    data, buffers = remote.run(name, (data, list(buffers)), uses_gpus=uses_gpus, **how)
     # Dask can determine the size of a memoryview.
     return data, [memoryview(one) for one in buffers]
 

@@ -1,4 +1,4 @@
-"""The process in which a worker of Dask runs the calls of clients with one `env`.
+"""The process in which a worker of Dask runs the calls of clients with one `env`, or calls with a GPU.
 
 It is the kind that drivers have, so `get_worker()`, `get_client()` and Dask's locks work there.
 """

@@ -8,16 +8,19 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base.released_names import keep_released_names
+from isthmus_bridge.runtime import guests
 from isthmus_bridge.tasks import references
 from isthmus_bridge.tasks.graphs import taken
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-__all__ = ["MARK", "compute", "is_graph"]
+__all__ = ["MARK", "WARNINGS_TOPIC", "compute", "is_graph"]
 
 MARK = "isthmus_bridge.tied.dask_graphs"
 """How calls name this module. Under this key, the backend gives a call the resources of its address."""
+WARNINGS_TOPIC = "isthmus-warnings"
+"""The topic of Dask's events that have the `repr` of a node's key and a warning for its client."""
 _ARRIVAL_SECONDS = 5.0
 """How long after this call a persisted collection may reach Dask's scheduler."""
 _WAIT_SECONDS = 0.1
@@ -60,6 +63,7 @@ def _outcomes(
     futures = client.get(_graph(client, layers, resources), keys, sync=False)
     try:
         _wait(futures, raises=raises)
+        _pass_on_warnings(client, layers)
         good = [one for one in futures if one.status != "error"]
         values = dict(zip((one.key for one in good), client.gather(good), strict=True))
         return [(values[one.key], None) if one.key in values else (None, one.exception()) for one in futures]
@@ -68,6 +72,13 @@ def _outcomes(
         for future in futures:
             with contextlib.suppress(Exception):
                 future.release()
+
+
+def _pass_on_warnings(client: Any, layers: list[Layer]) -> None:
+    if told := dict(message for _, message in client.get_events(WARNINGS_TOPIC)):
+        keys = told.keys() & {repr(key) for nodes, _ in layers for key in nodes}
+        if keys:
+            guests.send_warning(". ".join(sorted({told[key] for key in keys})))
 
 
 def _graph(client: Any, layers: list[Layer], resources: dict[str, float]) -> Any:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 from isthmus_bridge.base import client_features
 from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.engines.dask.driver import targets
+from isthmus_bridge.engines.dask.whole_graphs import WARNINGS_TOPIC
 from isthmus_bridge.runtime import engine_calls, guests
 
 if TYPE_CHECKING:
@@ -43,7 +44,16 @@ def store(how: Exclusion, lock: Any, function: Callable[..., Any], /, *args: Any
     if isinstance(lock, str) and targets.is_mapped(args[1]):
         # The parts of a mapped file can be written at the same time.
         lock = None
-    return call(how, lock, targets.store_warning, guests.warn_client, function, *args, **kwargs)
+    return call(how, lock, targets.store_warning, _warn, function, *args, **kwargs)
+
+
+def _warn(text: str) -> None:
+    if _is_task_of_dask.get():
+        # This task has no outcome of its own. The call for its graph passes the warning on.
+        worker = import_module("distributed").get_worker()
+        worker.log_event(WARNINGS_TOPIC, [repr(worker.get_current_task()), text])
+    else:
+        guests.send_warning(text)
 
 
 def _is_on_dask() -> bool:

@@ -26,6 +26,7 @@ from isthmus_bridge.backends.base import BackendError, Call, Options
 from isthmus_bridge.backends.carrying import carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
+from isthmus_bridge.backends.variables import env_of
 from isthmus_bridge.engines.ray import environments, errors, local, probe, task, variables
 from isthmus_bridge.engines.ray.driver import adapter
 from isthmus_bridge.engines.ray.head import HEAD_ENVIRONMENT, UV_RUN, Head
@@ -325,7 +326,9 @@ class RayBackend(GroupingBackend):
         self._key_prefixes[prefix] = None
         arguments = (self._package, (signal.SIGINT,), begun_seconds, group.name, prefix, data, origins)
         function = self._with(group.options, group.variables)
-        group.handle = function.remote(*arguments, group.replies, *buffers)
+        warning = variables.warning(env_of(group.calls[0].setups)) if group.variables else ""
+        how = {"warning": warning} if warning else {}
+        group.handle = function.remote(*arguments, group.replies, *buffers, **how)
         group.handle.future().add_done_callback(partial(self._done, group.name))
 
     def _done(self, name: str, future: Future[Any]) -> None:

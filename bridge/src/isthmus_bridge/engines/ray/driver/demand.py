@@ -1,12 +1,14 @@
 """Ends the wait for work that needs what only the arguments of `ray.init` have declared.
 
 These would describe a new cluster, but a driver joins one. Ray then waits for ever for a machine that has
-such a resource. A program that merely declares one keeps running.
+such a resource. A program that merely declares one keeps running. `ray.get` and `ray.wait` raise an error.
+Other waits, such as `await`, cannot be ended from outside, so the driver warns when a task on Ray sees one.
 """
 
 from __future__ import annotations
 
 import functools
+import sys
 import time
 from typing import TYPE_CHECKING, Any, Final
 
@@ -15,6 +17,7 @@ from isthmus_bridge.engines.ray.private_names import RAY
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from concurrent.futures import Future
 
 __all__ = ["Shortage", "shortage"]
 
@@ -26,7 +29,9 @@ class Shortage:
         self._declared: dict[str, float] = {}
         """Only the resources of which no machine has so much."""
         self._ask_at = 0.0
-        self._ask: Callable[[], list[tuple[bool, dict[str, float]]]] = list
+        self._ask: Callable[[], str] = str
+        self._watching: Any = None
+        """The reference of the task that watches."""
 
     def declare(self, settings: dict[str, Any], get: Any, *, is_client: bool) -> str:
         """Note the arguments of `ray.init` once it has connected. Returns words about what is lacking."""
@@ -35,9 +40,15 @@ class Shortage:
         declared = {"CPU": settings.get("num_cpus"), "GPU": settings.get("num_gpus")}
         declared |= settings.get("resources") or {}
         self._declared = {name: one for name, one in declared.items() if one and one > max(_amounts(name))}
-        self._ask = functools.partial(_demands(), RAY.init_grpc_channel)
+        arguments = (RAY.init_grpc_channel, self._declared)
+        self._ask = functools.partial(_finder(), *arguments)
         if is_client:
-            self._ask = lambda: get(ray.remote(num_cpus=0)(_demands()).remote(RAY.init_grpc_channel))
+            self._ask = lambda: get(ray.remote(num_cpus=0)(_finder()).remote(*arguments))
+        if self._declared:
+            # A thread of the driver could meet `ray.shutdown`, and connect again. A task ends with its job.
+            watcher = ray.remote(num_cpus=0, name="isthmus-watch-resources")(_watcher())
+            self._watching = watcher.remote(_finder(), arguments, limits.DEMAND_SECONDS)
+            self._watching.future().add_done_callback(_warn)
         self._ask_at = time.monotonic() + limits.DEMAND_SECONDS
         return ", ".join(f"{name}={sum(_amounts(name)):g}" for name in self._declared)
 
@@ -90,15 +101,8 @@ class Shortage:
     def _check(self) -> None:
         import ray
 
-        for is_group, needs in self._ask() if ray.is_initialized() else ():
-            for name in needs.keys() & self._declared.keys():
-                most = sum(_amounts(name)) if is_group else max(_amounts(name))
-                if most < needs[name] <= self._declared[name]:
-                    raise RuntimeError(
-                        f"Ray waits for {name}={needs[name]:g}, but its cluster offers at most {most:g}. A "
-                        "driver joins that cluster, so ray.init cannot add resources: use a cluster that has "
-                        "them. If its autoscaler will add them, remove them from ray.init"
-                    )
+        if ray.is_initialized() and (words := self._ask()):
+            raise RuntimeError(words)
 
 
 def _amounts(name: str) -> list[float]:
@@ -107,8 +111,8 @@ def _amounts(name: str) -> list[float]:
     return [0.0, *(node["Resources"].get(name, 0.0) for node in ray.nodes() if node["Alive"])]
 
 
-def _demands() -> Callable[[Any], list[tuple[bool, dict[str, float]]]]:
-    # It is local, so that it is pickled by value. Ray's workers may not have this package.
+def _finder() -> Callable[[Any, dict[str, float]], str]:
+    # These are local, so that they are pickled by value. Ray's workers may not have this package.
     def demands(open_channel: Any) -> list[tuple[bool, dict[str, float]]]:
         """What each waiting placement group, or else task or actor, needs."""
         import collections
@@ -129,7 +133,39 @@ def _demands() -> Callable[[Any], list[tuple[bool, dict[str, float]]]]:
                 found.append((True, dict(sum(map(collections.Counter, bundles), collections.Counter()))))
         return found
 
-    return demands
+    def find(open_channel: Any, declared: dict[str, float]) -> str:
+        """Words about work that waits for a declared resource; empty if there is none."""
+        import ray
+
+        for is_group, needs in demands(open_channel):
+            for name in needs.keys() & declared.keys():
+                amounts = [node["Resources"].get(name, 0.0) for node in ray.nodes() if node["Alive"]]
+                most = sum(amounts) if is_group else max(amounts, default=0.0)
+                if most < needs[name] <= declared[name]:
+                    return (
+                        f"Ray waits for {name}={needs[name]:g}, but its cluster offers at most {most:g}. A "
+                        "driver joins that cluster, so ray.init cannot add resources: use a cluster that has "
+                        "them. If its autoscaler will add them, remove them from ray.init"
+                    )
+        return ""
+
+    return find
+
+
+def _watcher() -> Callable[..., str]:
+    def watch(find: Callable[..., str], arguments: tuple[Any, ...], seconds: float) -> str:
+        while not (words := find(*arguments)):
+            time.sleep(seconds)
+        return words
+
+    return watch
+
+
+def _warn(watching: Future[str]) -> None:
+    # The task fails when the driver disconnects.
+    if not watching.cancelled() and watching.exception() is None:
+        sys.stderr.write(f"isthmus: this driver may wait for ever: {watching.result()}\n")
+        sys.stderr.flush()
 
 
 shortage: Final = Shortage()
