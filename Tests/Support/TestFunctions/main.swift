@@ -201,6 +201,7 @@ if CommandLine.arguments.dropFirst().first == "refetch" {
 registerMetricFunctions(in: &registry)
 registerFrameFunctions(in: &registry)
 registerSpans(in: &registry)
+registerSteps(in: &registry)
 registerSignatures(in: &registry)
 registerTraces(in: &registry)
 registry.registerGraphKernels()

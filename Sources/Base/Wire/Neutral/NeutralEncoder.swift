@@ -17,8 +17,13 @@ package final class NeutralDependencies {
     /// Whether Python builds the values from type hints. Then a field that is nil is written, and a range is
     /// a range. Other calls keep the forms of `Codable`, on which programs for earlier releases rely.
     let isForHints: Bool
+    /// Whether the elements of each `Set` are written in an order that is the same in all processes.
+    let sortsSets: Bool
 
-    package init(forHints: Bool = false) { isForHints = forHints }
+    package init(forHints: Bool = false, sortsSets: Bool = false) {
+        isForHints = forHints
+        self.sortsSets = sortsSets
+    }
 
     package func index(of task: TaskID, owner: (any AnyObject & Sendable)? = nil) -> UInt32 {
         if let known = indices[task] { return known }
@@ -168,6 +173,9 @@ final class NeutralNode {
             return .leaf(.bytes(bytes(ofBase64: text)))
         }
         ForwardingWrappers.check(value, writtenTo: node)
+        if dependencies.sortsSets, value is any EncodableSet {
+            return .leaf(try node.resolved(depth: path.count).sortingElements())
+        }
         return .node(node)
     }
 

@@ -119,7 +119,10 @@ final class SwiftExecutor: Sendable {
             switch channel.next() {
             case .attempt(let attempt) where attempt.assignment.mode.isHost:
                 guard host(attempt, &known) else { return }
-            case .attempt(let attempt): finish(ending(of: attempt, known))
+            case .attempt(let attempt):
+                let exit = AttemptExit()
+                finish(ending(of: attempt, known, exit))
+                if exit.isTaken { leave() }
             case .hostEnds: endHost(&known)
             case .shutdown(let isReplaced):
                 if isReplaced { ClientsOfTasks.shutDown() }
@@ -127,6 +130,13 @@ final class SwiftExecutor: Sendable {
             case let other: learn(other, &known)
             }
         }
+    }
+
+    /// The worker starts another executor. Exit handlers could wait for the function that never returns.
+    private func leave() -> Never {
+        MetricReporter.shared.close(for: self)
+        channel.fail("planned: a job has given up its process")
+        exitAtOnce(0)
     }
 
     /// Takes note of work that is no attempt.
@@ -178,12 +188,12 @@ final class SwiftExecutor: Sendable {
         }
     }
 
-    private func ending(of attempt: ReceivedAttempt, _ known: Known) -> Ending {
+    private func ending(of attempt: ReceivedAttempt, _ known: Known, _ exit: AttemptExit) -> Ending {
         switch prepare(attempt, known) {
         case .failed(let ending): return ending
         case .ready(let call):
             let context = TaskContext(
-                devices: known.devices, attemptID: attempt.attempt, actor: known.actorAttempt)
+                devices: known.devices, attemptID: attempt.attempt, actor: known.actorAttempt, exit: exit)
             let result = perform(context) { try await call.run() }
             BufferedOutput.flush()
             return Self.ending(result, stopped: channel.takeStop(), isChunked: call.isChunked).noting(
@@ -268,8 +278,10 @@ final class SwiftExecutor: Sendable {
         _ context: TaskContext?, _ body: @escaping @Sendable () async throws -> Value
     ) -> Result<Value, any Error> {
         let box = ResultBox<Value>()
-        let done = DispatchSemaphore(value: 0)
+        let exit = context?.exit
+        let done = exit?.done ?? DispatchSemaphore(value: 0)
         let task = Task {
+            exit?.noteFunctionTask()
             box.set(await Self.result(in: context, of: body))
             done.signal()
         }
@@ -281,7 +293,8 @@ final class SwiftExecutor: Sendable {
         }
         done.wait()
         state.withLock { $0.running = nil }
-        return box.take()
+        // The service ignores this outcome, and no alert counts a snooze.
+        return exit?.isTaken == true ? .failure(Snooze(for: .zero)) : box.take()
     }
 
     /// Calls the function in the current Swift task.
@@ -290,7 +303,11 @@ final class SwiftExecutor: Sendable {
     ) async -> Result<Value, any Error> {
         do {
             let value = try await TaskContext.$current.withValue(context) {
-                try await AttemptWork.confirming { try await ClusterMetrics.byDefault { try await body() } }
+                try await AttemptWork.confirming {
+                    try await JobAttempt.finishingSteps {
+                        try await ClusterMetrics.byDefault { try await body() }
+                    }
+                }
             }
             return .success(value)
         } catch {

@@ -84,6 +84,9 @@ public struct TypedJob<Value: Decodable & Sendable>: Sendable {
     /// The state and progress of the job.
     public func status() async throws -> JobStatus { try await clusterJob.status() }
 
+    /// The steps of the job, in the order of their start.
+    public func steps() async throws -> [StepStatus] { try await clusterJob.steps() }
+
     /// Stops the job; see `ClusterJob.cancel`.
     @discardableResult
     public func cancel(running: Bool = true) async throws -> Bool {

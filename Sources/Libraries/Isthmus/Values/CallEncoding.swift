@@ -33,9 +33,9 @@ struct CallEncoder {
     private var positional: [NeutralValue] = []
     private let kind: ExecutorKind
 
-    init(_ function: TaskFunction) {
+    init(_ function: TaskFunction, sortsSets: Bool = false) {
         kind = function.kind
-        dependencies = NeutralDependencies(forHints: function.reachesHints)
+        dependencies = NeutralDependencies(forHints: function.reachesHints, sortsSets: sortsSets)
     }
 
     mutating func append(_ argument: some Encodable) throws(IsthmusError) {
@@ -51,7 +51,16 @@ struct CallEncoder {
     mutating func finish(
         keywords: [String: any Encodable & Sendable] = [:]
     ) throws(IsthmusError) -> EncodedCall {
-        try EncodedCall(.call(positional, try named(keywords)), dependencies, for: kind)
+        try finish(call(keywords: keywords))
+    }
+
+    /// The arguments before they become bytes.
+    func call(keywords: [String: any Encodable & Sendable]) throws(IsthmusError) -> NeutralValue {
+        .call(positional, try named(keywords))
+    }
+
+    func finish(_ call: NeutralValue) throws(IsthmusError) -> EncodedCall {
+        try EncodedCall(call, dependencies, for: kind)
     }
 
     /// - Parameter areLists: whether the arguments for a batched method are lists already.

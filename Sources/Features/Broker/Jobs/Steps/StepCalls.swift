@@ -27,7 +27,7 @@ private struct Asking {
     init(_ call: Call) throws(ServiceFailure) {
         given = try call.arguments(
             "attempt", "name", "handled", "sleep_us", "definition", "fingerprint", "offset", "kind", "digest",
-            "options", "function")
+            "options", "function", "without_code")
         sleep = try given.number("sleep_us", in: 0...Limits.messageDelayMax)
         definition = try given.text("definition") ?? ""
         offset = Int(try given.number("offset", in: 0...Int64(Limits.stepArgumentBytesMax)) ?? 0)
@@ -165,7 +165,7 @@ extension Jobs {
     private func define(_ asked: Asking, in job: EnqueuedJob, for call: Call, _ host: ServiceHost)
         throws(ServiceFailure) -> JobDefinition?
     {
-        let code = job.definition?.template.code
+        let code = try asked.given.flag("without_code") == true ? nil : job.definition?.template.code
         let source = code == nil ? "" : job.definition?.name.prefix { $0 != "@" } ?? ""
         let name = "\(source)/\(asked.definition)"
         if let known = state.definitions[name] { return known }

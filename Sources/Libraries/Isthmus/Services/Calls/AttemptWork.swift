@@ -50,6 +50,12 @@ enum AttemptWork {
         endings.withLock { $0[attempt, default: [:]][key] = action }
     }
 
+    /// Whether the attempt holds a lock, or has sent something that is not confirmed.
+    static func isBusy(_ attempt: AttemptID) -> Bool {
+        let holdsLock = endings.withLock { $0[attempt]?.keys.contains { $0.hasPrefix("lock ") } ?? false }
+        return holdsLock || attempts.withLock { $0[attempt] != nil }
+    }
+
     static func forgetEnding(of attempt: AttemptID, key: String) {
         endings.withLock { $0[attempt]?[key] = nil }
     }

@@ -165,7 +165,7 @@ public struct ClusterJob: Sendable {
     }
 
     /// An outcome that does not fit into one reply is read in pieces.
-    private func record(in reply: ServiceReply) async throws -> [EncodedValue] {
+    func record(in reply: ServiceReply) async throws -> [EncodedValue] {
         guard case .array(let sizes)? = reply.value["sizes"] else { return reply.values }
         var record: [EncodedValue] = []
         for case .int(let size) in sizes {

@@ -45,6 +45,15 @@ extension ClusterJob {
     /// - Throws: `ServiceError` if its arguments are not kept, or an unfinished job has its key.
     @discardableResult public func retry() async throws -> Bool { try changed(await alone.change("retry")) }
 
+    /// Like ``retry()``, which goes on at the failed step.
+    ///
+    /// - Parameters:
+    ///   - anew: whether to drop all its steps, so that they run again, with new ids.
+    ///   - force: whether a step that is not idempotent, and has begun, may run again.
+    @discardableResult public func retry(anew: Bool = false, force: Bool = false) async throws -> Bool {
+        try changed(await alone.change("retry", JobSelection.retry(anew: anew, force: force)))
+    }
+
     /// Makes a job due that waits for a delay, a retry or the end of a snooze. Returns false for any other
     /// job.
     @discardableResult public func runNow() async throws -> Bool {

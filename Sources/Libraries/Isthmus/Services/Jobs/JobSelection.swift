@@ -84,9 +84,16 @@ public struct JobSelection: Sendable {
     /// Runs the failed jobs again, with all their retries. Cancelled ones are included only if the selection
     /// names that state.
     ///
-    /// - Parameter force: whether to retry jobs too that are not idempotent, and have begun.
-    @discardableResult public func retry(force: Bool = false) async throws -> JobChanges {
-        try await change("retry", ["force": .bool(force)])
+    /// - Parameters:
+    ///   - anew: whether to drop their steps. Otherwise each job goes on at its failed step.
+    ///   - force: whether to retry jobs and steps too that are not idempotent, and have begun.
+    @discardableResult public func retry(anew: Bool = false, force: Bool = false) async throws -> JobChanges {
+        try await change("retry", Self.retry(anew: anew, force: force))
+    }
+
+    /// A scheduler before 0.5.0 refuses `anew`.
+    static func retry(anew: Bool, force: Bool) -> ServiceArguments {
+        ["force": .bool(force), "anew": anew ? .bool(true) : nil]
     }
 
     /// Makes the jobs due that wait for a delay, a retry or the end of a snooze. They still wait for their

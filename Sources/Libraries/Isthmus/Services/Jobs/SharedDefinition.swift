@@ -24,10 +24,14 @@ struct SharedDefinition {
         identity.uint8(function.kind.rawValue)
         identity.raw(job.definition.bytes)
         identity.fields(options.fields)
-        if options.needsCode(for: function) || isUpdate && function.kind == .command,
-            let code = try session.shipment.forEnqueued()
+        let needsCode = options.needsCode(for: function) || isUpdate && function.kind == .command
+        let isNative = (options.placement.backend ?? "native") == "native"
+        let room = Limits.serviceValueBytesMax - values.byteCount
+        // The Python steps of a Swift job need the code. A job without any must not be refused for it.
+        if needsCode || function.kind == .swift && isNative, let code = try session.shipment.forEnqueued(),
+            needsCode || code.bytes.count <= room
         {
-            guard !session.shipment.hasCode || (options.placement.backend ?? "native") == "native" else {
+            guard !session.shipment.hasCode || isNative else {
                 throw .invalidOptions(
                     "enqueue cannot bring files or packages to the engine of the option backend")
             }

@@ -1,0 +1,159 @@
+import Foundation
+import Isthmus
+import TestSupport
+import TestTraits
+import Testing
+
+/// A job of `stepJob` in TestFunctions, with the file in which it notes what has run.
+private struct Story {
+    let file = Marker()
+    let job: ClusterJob
+
+    init(_ name: String, failing: [String] = [], on client: Client? = nil) async throws {
+        for line in failing { try Data().write(to: URL(filePath: "\(file.path).\(line).fails")) }
+        let shared = try await SharedCluster.client
+        job = try await (client ?? shared).enqueue(.swift("stepJob"), name, file.path)
+    }
+
+    var result: String { get async throws { try await job.result() } }
+
+    var lines: [String] {
+        get throws {
+            try String(contentsOfFile: file.path, encoding: .utf8).split(separator: "\n").map(String.init)
+                .sorted()
+        }
+    }
+
+    func mend(_ line: String) throws {
+        try FileManager.default.removeItem(atPath: "\(file.path).\(line).fails")
+    }
+
+    func awaitSleep() async throws {
+        try await eventually("it sleeps", within: .seconds(60)) { try await job.status().state == .scheduled }
+    }
+
+    /// Returns the error of the job.
+    func awaitFailure() async throws -> String {
+        await #expect(throws: (any Error).self) { try await result }
+        let status = try await job.status()
+        #expect(status.state == .failed)
+        return status.error ?? ""
+    }
+}
+
+@Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct StepTests {
+    @Test func `A job sleeps without a task, and no catch or finished step runs for that`() async throws {
+        let order = try await Story("order")
+        try await order.awaitSleep()
+        let steps = try await order.job.steps()
+        #expect(steps.map(\.name) == ["charge", "route", "cool off"])
+        #expect(steps.map(\.state) == [.succeeded, .succeeded, .scheduled])
+        #expect(steps.map(\.function) == ["note", "swift:noteStep", nil])
+        #expect(try #require(steps.first?.ended) >= steps[0].started)
+        #expect(try await order.job.runNow())
+        #expect(try await order.result == "[1, 1, 1]")
+        #expect(try order.lines == ["charge", "job", "job", "route", "ship"])
+        #expect(try await order.job.details().errors.isEmpty)
+    }
+
+    @Test func `A job that waits long gives up its process, and try? does not notice`() async throws {
+        let slow = try await Story("slow")
+        try await eventually("it is suspended", within: .seconds(60)) {
+            try await slow.job.status().error == "it waits for the step 'gate'"
+        }
+        try await SharedCluster.client.event(slow.file.path).set()
+        #expect(try await slow.result == "true")
+        #expect(try slow.lines == ["job", "job"])
+    }
+
+    @Test(arguments: [("group", "11"), ("locked", "held")])
+    func `A job keeps its process for its child tasks and its locks`(name: String, value: String) async throws
+    {
+        let story = try await Story(name)
+        try await eventually("it has reached its sleep", within: .seconds(60)) {
+            try await story.job.steps().contains { $0.name == "pause" }
+        }
+        #expect(try await story.job.runNow())
+        #expect(try await story.result == value)
+        #expect(try story.lines.count { $0 == "job" } == 1)
+    }
+
+    @Test func `The order of dictionaries and sets does not count in another process`() async throws {
+        let story = try await Story("unordered")
+        try await story.awaitSleep()
+        try await story.job.runNow()
+        #expect(try await story.result == "3")
+    }
+
+    @Test func `A retry goes on at the failed step, or begins anew with other ids`() async throws {
+        let story = try await Story("retry", failing: ["second"])
+        #expect(try await story.awaitFailure().contains("no second"))
+        let before = try await story.job.steps()
+        #expect(before.last?.attempt == 2 && before.last?.error?.contains("no second") == true)
+        try await story.job.retry()
+        _ = try await story.awaitFailure()
+        #expect(try await story.job.steps().map(\.id) == before.map(\.id))
+        #expect(try story.lines.count { $0 == "first" } == 1)
+        try story.mend("second")
+        try await story.job.retry(anew: true)
+        let id = try await story.result
+        #expect(id.count == 32 && id != before[0].id)
+        #expect(try story.lines.count { $0 == "first" } == 2)
+    }
+
+    @Test func `A retry keeps the error after which the job has gone on`() async throws {
+        let story = try await Story("fallback", failing: ["card", "mail"])
+        #expect(try await story.awaitFailure().contains("no mail"))
+        for line in ["card", "mail"] { try story.mend(line) }
+        try await story.job.retry()
+        #expect(try await story.result == "invoice")
+    }
+
+    @Test func `A job fails with the error of a step that it has not read`() async throws {
+        #expect(try await Story("unread").awaitFailure().contains("ValueError"))
+    }
+
+    @Test func `A repeated name or other arguments fail the job, whatever it catches`() async throws {
+        let twice = try await Story("twice")
+        #expect(try await twice.awaitFailure().contains("two steps with the name 'same'"))
+        let changed = try await Story("changed")
+        try await changed.awaitSleep()
+        try await changed.job.runNow()
+        #expect(try await changed.awaitFailure().contains("the step 'varying' was recorded"))
+        #expect(try changed.lines == ["job", "job", "run 1"])
+    }
+
+    @Test func `Cancelling a job cancels its steps`() async throws {
+        let order = try await Story("order")
+        try await order.awaitSleep()
+        try await order.job.cancel()
+        await #expect(throws: IsthmusError.self) { try await order.result }
+        #expect(try await order.job.steps().last?.state == .cancelled)
+    }
+
+    @Test func `Arguments and values may be larger than one call`() async throws {
+        #expect(try await Story("large").result == "true")
+    }
+
+    @Test func `The Python steps of a Swift job have the modules of its client`() async throws {
+        let folder = NSTemporaryDirectory() + "/" + uniqueName()
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try Data("def answer(): return 'tea'".utf8).write(to: URL(filePath: folder + "/step_module.py"))
+        let client = try await Client(
+            connecting: SharedCluster.client.address, pythonModules: [folder + "/step_module.py"])
+        let story = try await Story("module", on: client)
+        await client.close()
+        #expect(try await SharedCluster.client.job(story.job.id).result(as: String.self) == "tea")
+    }
+
+    @Test func `Only a job has steps`() async throws {
+        #expect(try await serviceCode { try await Steps.sleep("outside", for: .zero) } == .invalid)
+        #expect(try await serviceCode { try await Steps.id() } == .invalid)
+        let file = Marker()
+        let task = try await SharedCluster.client.submit(
+            .swift("stepJob"), "order", file.path, as: String.self)
+        let error = await #expect(throws: IsthmusError.self) { try await task.value }
+        #expect("\(try #require(error))".contains("only the function of a job can have steps"))
+    }
+}
