@@ -4,6 +4,13 @@ import TestSupport
 import TestTraits
 import Testing
 
+/// No job gives up an executor of the shared cluster in which another test has left a nested task.
+private enum StepCluster {
+    private static let started = Task { try await Build.makeEmbedded() }
+
+    static var client: Client { get async throws { try await started.value } }
+}
+
 /// A job of `stepJob` in TestFunctions, with the file in which it notes what has run.
 private struct Story {
     let file = Marker()
@@ -11,7 +18,7 @@ private struct Story {
 
     init(_ name: String, failing: [String] = [], on client: Client? = nil) async throws {
         for line in failing { try Data().write(to: URL(filePath: "\(file.path).\(line).fails")) }
-        let shared = try await SharedCluster.client
+        let shared = try await StepCluster.client
         job = try await (client ?? shared).enqueue(.swift("stepJob"), name, file.path)
     }
 
@@ -61,7 +68,7 @@ private struct Story {
         try await eventually("it is suspended", within: .seconds(60)) {
             try await slow.job.status().error == "it waits for the step 'gate'"
         }
-        try await SharedCluster.client.event(slow.file.path).set()
+        try await StepCluster.client.event(slow.file.path).set()
         #expect(try await slow.result == "true")
         #expect(try slow.lines == ["job", "job"])
     }
@@ -141,17 +148,17 @@ private struct Story {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         try Data("def answer(): return 'tea'".utf8).write(to: URL(filePath: folder + "/step_module.py"))
         let client = try await Client(
-            connecting: SharedCluster.client.address, pythonModules: [folder + "/step_module.py"])
+            connecting: StepCluster.client.address, pythonModules: [folder + "/step_module.py"])
         let story = try await Story("module", on: client)
         await client.close()
-        #expect(try await SharedCluster.client.job(story.job.id).result(as: String.self) == "tea")
+        #expect(try await StepCluster.client.job(story.job.id).result(as: String.self) == "tea")
     }
 
     @Test func `Only a job has steps`() async throws {
         #expect(try await serviceCode { try await Steps.sleep("outside", for: .zero) } == .invalid)
         #expect(try await serviceCode { try await Steps.id() } == .invalid)
         let file = Marker()
-        let task = try await SharedCluster.client.submit(
+        let task = try await StepCluster.client.submit(
             .swift("stepJob"), "order", file.path, as: String.self)
         let error = await #expect(throws: IsthmusError.self) { try await task.value }
         #expect("\(try #require(error))".contains("only the function of a job can have steps"))
