@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
+import sys
 import threading
 import time
 from concurrent.futures import CancelledError
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.base.exceptions import Suspension
 from isthmus_bridge.runtime import task_end
 
 from ..._base import current
-from ..._base.limits import CLOSE_CALLS_SECONDS
+from ..._base.limits import CLOSE_CALLS_SECONDS, LEND_AFTER_SECONDS
 from ..._protocol import service_records as records
 from ..._session.threads.subtasks import Attempt, current_attempt
 from ..._session.threads.waiting import running_loop
@@ -25,11 +25,16 @@ from ..job_calls import SERVICE, kept_record, outcome_of, request
 from ..limits import MESSAGE_BYTES_MAX
 from ..steps import run
 from . import idleness, limits
-from .requests import Request
+from .requests import Request, Requests
+
+if TYPE_CHECKING:
+    import asyncio
 
 _ENDED: Final = ("succeeded", "failed", "cancelled")
 _running: Final[dict[Attempt, JobAttempt]] = {}
 _opening: Final = threading.Lock()
+#: An executor encodes plain values many times as fast as Python does. It returns None for any other value.
+_pack_plain: Final = getattr(sys.modules.get("_isthmus"), "pack_plain", lambda _: None)
 
 
 class Asked:
@@ -72,6 +77,7 @@ class JobAttempt:
 
     def __init__(self, attempt: Attempt, calls: Calls) -> None:
         self.calls = calls
+        self.requests = Requests(calls.engine)
         self.task = f"{attempt[0]:016x}-{attempt[1]}"
         self._attempt = attempt
         self._lock = threading.RLock()
@@ -83,8 +89,12 @@ class JobAttempt:
         self._handled: list[str] = []
         self._users: set[threading.Thread] = set()
         self._active_at = 0.0
-        self._is_suspended = self._is_ending = self._has_ended = False
-        self._mismatch = ""
+        #: Whether a wait was cancelled, as by a timeout. In another attempt, its step might be in time.
+        self._has_given_up = False
+        self._is_suspended = self._is_ending = self._has_ended = self._lends = False
+        #: An error that is not the recorded outcome of a step. The next attempt might not get it, and would
+        #: then go another way than this one, so this one must not go on after it.
+        self._failure: BaseException | None = None
 
     # Starting.
 
@@ -93,7 +103,8 @@ class JobAttempt:
         self._check()
         with self._lock:
             about: dict[str, object] = {"attempt": self._attempt[2], "name": name}
-            about["handled"], self._handled = self._handled or None, []
+            if self._handled:
+                about["handled"], self._handled = self._handled, []
             self._count += 1
         if isinstance(asked, int):
             call = self._send("step", self.task, {**about, "sleep_us": asked})
@@ -108,7 +119,8 @@ class JobAttempt:
 
     def _send(self, verb: str, name: str, arguments: dict[str, object], payloads: bytes = b"") -> Call[Any]:
         calls = self.calls
-        call: Call[Any] = Call(calls, records.call_body(SERVICE, verb, name, packed(arguments)) + payloads)
+        body = records.call_body(SERVICE, verb, name, _pack_plain(arguments) or packed(arguments))
+        call: Call[Any] = Call(calls, body + payloads)
         calls.add(call)
         calls.push()
         return call
@@ -118,16 +130,18 @@ class JobAttempt:
         data, payloads = asked.arguments, asked.definition + records.payload(asked.codec, b"")
         while True:
             call = self._send("step", self.task, {**about, "offset": len(data)}, payloads)
-            if call.result() is not None:
+            if call.exception() is not None or call.result() is not None:
                 return call
             for offset in range(0, len(data), limits.PIECE_BYTES):
                 piece = records.payload(asked.codec, data[offset : offset + limits.PIECE_BYTES])
                 place = {"attempt": self._attempt[2], "name": name, "offset": offset}
-                run(request(self.calls, "step_piece", self.task, piece, **place))
+                call = self._send("step_piece", self.task, place, piece)
+                if call.exception() is not None:
+                    return call
 
     def _check(self) -> None:
-        if self._mismatch:
-            raise StepMismatch(self._mismatch)
+        if self._failure is not None:
+            raise self._failure
         if self._is_suspended:
             raise Suspension
         if self._has_ended:
@@ -139,29 +153,43 @@ class JobAttempt:
 
     def outcome(self, step: Asked) -> tuple[Any, BaseException | None]:
         """Wait for the value or the error of a step."""
-        engine = self.calls.engine
         while not self._take_reply(step):
             self._awaited.append(step)
             try:
                 if self._is_far(step) and self._is_alone():
                     self._suspend()
-                while not engine.wait_for(Reply(step.call), self._patience()):
+                while not self._reply(step.call):
                     if self._is_quiet() and self._is_alone():
                         self._suspend()
             finally:
                 self._awaited.remove(step)
         return self._read(step)
 
+    def _reply(self, call: Call[Any]) -> bool:
+        """Wait for the end of a call, or of the job's patience."""
+        lead, blocked = self.calls.engine.lead, self.calls.engine.blocked
+        if not self._lends and lead.wait_for(Reply(call), LEND_AFTER_SECONDS):
+            return True
+        if blocked is None:
+            return lead.wait_for(Reply(call), self._patience())
+        # Its steps are slow, or need its slot. So it lends that at once, and also between two steps.
+        self._lends = True
+        blocked.enter()
+        try:
+            return lead.wait_for(Reply(call), self._patience())
+        finally:
+            blocked.leave(lingers=True)
+
     async def outcome_async(self, step: Asked) -> tuple[Any, BaseException | None]:
         """Like `outcome`, without blocking the event loop."""
-        loop = asyncio.get_running_loop()
+        loop: Any = running_loop()
         while not self._take_reply(step):
             self._awaited.append(step)
             try:
                 if self._is_far(step) and self._is_alone():
                     self._suspend()
                 while not await self._reply_async(step.call, loop):
-                    if self._is_quiet() and not idleness.is_loop_busy(loop) and self._has_one_thread():
+                    if self._is_quiet() and not idleness.is_loop_busy(loop) and self._may_leave():
                         self._suspend()
             finally:
                 self._awaited.remove(step)
@@ -169,6 +197,8 @@ class JobAttempt:
 
     async def _reply_async(self, call: Call[Any], loop: asyncio.AbstractEventLoop) -> bool:
         """Unlike `wait_async`, it has only a timer that `idleness` knows."""
+        import asyncio
+
         woken, blocked = asyncio.Event(), self.calls.engine.blocked
 
         def wake(_: object) -> None:
@@ -183,11 +213,14 @@ class JobAttempt:
             if call.listen(wake, Reply(call)):
                 await woken.wait()
             return call.done()
+        except asyncio.CancelledError:
+            self._has_given_up = True
+            raise
         finally:
             call.stop_listening(wake)
             timer.cancel()
             if blocked is not None:
-                blocked.leave()
+                blocked.leave(lingers=True)
 
     def _take_reply(self, step: Asked) -> bool:
         """Returns whether the step has its outcome. If not, its call has to be waited for."""
@@ -197,16 +230,23 @@ class JobAttempt:
             self._check()
             if not step.call.done():
                 return False
-            told = step.call.result()
-            self._mismatch = self._mismatch or told.get("refused", "")
-            self._is_suspended |= "suspended" in told
+            try:
+                self._follow(step, step.call.result())
+            except Exception as error:
+                self._failure = error
             self._check()
-            if told["state"] not in _ENDED:
-                step.due = time.monotonic() + told["left_us"] / 1e6
-                step.call = self._send("step_result", told["id"], {})
-                return False
+            return step.outcome is not None
+
+    def _follow(self, step: Asked, told: dict[str, Any]) -> None:
+        if "refused" in told:
+            raise StepMismatch(told["refused"])
+        if "suspended" in told:
+            self._is_suspended = True
+        elif told["state"] in _ENDED:
             step.outcome = self._decoded(step, told)
-            return True
+        else:
+            step.due = time.monotonic() + told["left_us"] / 1e6
+            step.call = self._send("step_result", told["id"], {})
 
     def _decoded(self, step: Asked, told: dict[str, Any]) -> tuple[Any, BaseException | None]:
         title = f"the step {step.name!r}"
@@ -217,7 +257,10 @@ class JobAttempt:
         record = run(kept_record(self.calls, told["id"], step.call))
         if not record:
             return None, ServiceError(f"{title} has failed: {told['error']}", "limit")
-        return outcome_of(record, told["task"] or "", title)
+        value, error = outcome_of(record, told["task"] or "", title)
+        if error is not None and told["state"] == "succeeded":
+            raise error
+        return value, error
 
     def _read(self, step: Asked) -> tuple[Any, BaseException | None]:
         assert step.outcome is not None
@@ -239,16 +282,22 @@ class JobAttempt:
     def _is_quiet(self) -> bool:
         return time.monotonic() - self._active_at >= self._patience()
 
-    def _has_one_thread(self) -> bool:
+    def _may_leave(self) -> bool:
+        """A lock would be released while the step still needs it, and a nested task be submitted again."""
+        blocked = self.calls.engine.blocked
+        if self._has_given_up:
+            return False
+        if self.calls.holds_locks(self._attempt) or (blocked is not None and blocked.subtasks.oldest()):
+            return False
         is_own = self._is_ending or idleness.is_thread_of_job()
         return is_own and not idleness.has_busy_threads(self._users)
 
     def _is_alone(self) -> bool:
         """Whether this wait is all that the job does."""
         loop: Any = running_loop()
-        if loop is not None and (len(asyncio.all_tasks(loop)) > 1 or idleness.is_loop_busy(loop)):
+        if loop is not None and (idleness.has_other_tasks(loop) or idleness.is_loop_busy(loop)):
             return False
-        return self._has_one_thread()
+        return self._may_leave()
 
     def _suspend(self) -> None:
         """Raise `Suspension`, unless the scheduler says that the job has to go on waiting."""
