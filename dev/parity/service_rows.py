@@ -93,8 +93,7 @@ SERVICE_ROWS: dict[str, list[Row]] = {
         Row(
             "steps of a job",
             "step*; Step; Step.*; sleep*; StepStatus*; StepMismatch*",
-            "",
-            "Python only so far",
+            "Steps*; Step; Step.*; StepStatus*",
         ),
         Row("progress of a job", "report_progress*", "TaskContext.reportProgress*"),
     ],
