@@ -51,7 +51,7 @@ inputs+=$(listing bridge/src/isthmus_bridge/{bindings,values/hints} -name '*.py'
 state() { { echo "$inputs" && listing "${package:-.}/Package.resolved" $results/ -maxdepth 1; } | sha256sum; }
 stamp=$results/stamps/products
 [ "$(state)" != "$(cat $stamp 2>/dev/null)" ] || exit 0
-[ -e $results ] || echo 'This is the first build. benchmarks/reports/testing.md says how long it takes.'
+[ -e $results ] || echo 'This is the first build. docs/performance.md says how long it takes.'
 
 # BoringSSL spends nearly half of its time on these headers. The compiler accepts their precompiled form only
 # with the flags that SwiftPM and the dependencies choose today, so a build that it rejects goes on without.
