@@ -184,13 +184,14 @@ final class StepWorkload: ServiceWorkload {
             watch(execution)
             guard execution.suspension?.isOpen != true, !execution.awaited.isEmpty else { return }
             let names = NeutralValue.array(execution.awaited.map { .string("\($0)") })
-            execution.suspension = execution.user.call(
+            let call = execution.user.call(
                 "jobs", "suspend", "\(run.id.task)", ["attempt": .int(Int64(run.id.number)), "steps": names]
             ) { [self] _, reply in
                 if reply.isError { run.snooze(for: .zero) }
                 if reply.value == .bool(true) { giveUp(execution) }
             }
-            execution.suspension?.mayBeOutdated = true
+            call.mayBeOutdated = true
+            execution.suspension = call
         }
     }
 
