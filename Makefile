@@ -69,11 +69,12 @@ test-long: test-samples test-oldest test-release test-celery fuzz soak mutants s
 fuzz: setup-tests ## fuzz each decoder for one minute
 	@dev/fuzz.sh
 
-soak: setup-tests build ## run 100,000 tasks under random faults, audit calls, run random Swift programs, and run a million in flat memory (SECONDS=300 TASKS=... SEED=... REQUESTS=...)
+soak: setup-tests build ## run 100,000 tasks under random faults, audit calls, run random Swift programs, kill jobs with steps, and run a million in flat memory (SECONDS=300 TASKS=... KILLS=... SEED=... REQUESTS=...)
 	@.venv/bin/python -m benchmarks.soak $(SECONDS:%=--seconds %) $(TASKS:%=--tasks %) $(SEED:%=--seed %)
 	@.venv/bin/python -m benchmarks.soak.calls $(SECONDS:%=--seconds %) $(SEED:%=--seed %)
 	@dev/build-products.sh --programs
 	@.venv/bin/python -m benchmarks.soak.programs $(SECONDS:%=--seconds %) $(SEED:%=--seed %)
+	@.venv/bin/python -m benchmarks.soak.steps $(KILLS:%=--kills %) $(SEED:%=--seed %)
 	@.venv/bin/python -m benchmarks.soak.endurance $(REQUESTS:%=--requests %)
 
 mutants: setup-tests ## check that the simulator finds the bugs in Tests/Mutants
