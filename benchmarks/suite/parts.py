@@ -148,6 +148,7 @@ PARTS = [
     Part("gossip", "Gossip", 150, ["benchmarks.gossip"]),
     Part("regret", "The choice of a backend", 300, ["benchmarks.regret"], is_usual=False),
     Part("jobs", "Short and waiting jobs", 360, ["benchmarks.jobs"], is_usual=False),
+    Part("steps", "Steps of jobs", 240, ["benchmarks.steps"], is_usual=False),
     Part("failed_jobs", "Many failed jobs", 240, ["benchmarks.failed_jobs"], is_usual=False),
     Part("history", "The monitor's memory", 120, ["benchmarks.monitoring memory"], is_usual=False),
     Part("pretrained", "A pretrained model", 120, ["benchmarks.ml_batches --pretrained"], is_usual=False),
