@@ -57,7 +57,7 @@ class Future(FutureInternals[T], pickling.Dependency):
         self._size = size
         self._state = PENDING
         self._stage = NOTHING
-        self._watchers = None
+        self._watchers = self._kept = None
 
     # Attributes that `wait` and `as_completed` of concurrent.futures use.
 

@@ -14,7 +14,6 @@ import pytest
 from isthmus._protocol import attempt_records as records
 from isthmus._protocol import client_records, wire
 from isthmus._protocol import transfer_records as transfers
-from isthmus._protocol.small_submit import linked_submit, pack_submit
 from isthmus._transport.pieces import split
 from isthmus._values.outcomes import value_of
 
@@ -132,17 +131,10 @@ def test_tasks_are_submitted(case: Case) -> None:
 
 def test_small_submits_are_equivalent() -> None:
     data = b"\x80\x05K\x01."
-    short = pack_submit(4, 0, 0, 32 + len(data), 1, 1, 0, 0, 1, 0, 0, 1, 1, 0, len(data)) + data
+    short = client_records.submit(1, 1, 0, wire.KIND_PYTHON, wire.inline_payload(wire.PICKLE, data))
     plain = next(c.values[0] for c in cases("submit") if c.values[0]["name"] == "plain")
     assert short == raw(plain)
-
-
-@pytest.mark.parametrize("dependencies", [[7], [3, 1, 2]])
-def test_linked_submits_are_equivalent(dependencies: list[int]) -> None:
-    data = b"\x80\x05K\x01."
-    arguments, _ = wire.payload(wire.PICKLE, data)
-    whole = client_records.submit(9, 2, 3, wire.KIND_PYTHON, arguments, dependencies)
-    assert linked_submit(9, 2, 3, dependencies, data) == whole
+    assert len(short) == client_records.SUBMIT_BYTES + len(data)
 
 
 @pytest.mark.parametrize("case", cases("cancel", "release", "setup", "forgetFunction", "defineOptions"))

@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import functools
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from struct import Struct
+from typing import Final
 
 from . import wire
 from .wire import record
 from .wire_fields import FieldValue, encode_fields
 
 _DEFINITION = Struct("<IBBH16s")
-_SUBMIT_HEAD = Struct("<QIIIBBH")
+#: The header of the record, and the fields that each submit has. Most of a small task is one call of `pack`.
+_SUBMIT_HEAD = Struct("<BBHI" + "QIIIB3x")
+_pack_submit_head = _SUBMIT_HEAD.pack
+_SUBMIT_FIELDS_BYTES = _SUBMIT_HEAD.size - wire.RECORD_HEADER_BYTES
+#: The size of a submit record without dependencies and without the bytes of its arguments.
+SUBMIT_BYTES: Final = _SUBMIT_HEAD.size + len(wire.inline_payload(wire.PICKLE, b""))
 _U8 = Struct("<B")
 _U64 = Struct("<Q")
 _U32 = Struct("<I")
@@ -58,19 +65,23 @@ def submit(
     attachments: int = 0,
     flags: int = 0,
 ) -> bytes:
-    """Encode a task in its general form. `arguments` is an encoded payload.
-
-    `small_submit` is the fast path.
-    """
-    body = [_SUBMIT_HEAD.pack(sequence, function, options, len(dependencies), kind, 0, 0)]
-    if parent is not None:
-        body.append(_U64_PAIR.pack(*parent))
+    """Encode a task. `arguments` is an encoded payload."""
     if dependencies:
-        body.append(Struct(f"<{len(dependencies)}Q").pack(*dependencies))
-    body.append(arguments)
-    return record(
-        wire.SUBMIT, b"".join(body), flags if parent is None else flags | wire.HAS_PARENT, attachments
+        arguments = _packer_of_sequences(len(dependencies))(*dependencies) + arguments
+    if parent is not None:
+        flags |= wire.HAS_PARENT
+        arguments = _U64_PAIR.pack(*parent) + arguments
+    length = _SUBMIT_FIELDS_BYTES + len(arguments)
+    links = len(dependencies)
+    head = _pack_submit_head(
+        wire.SUBMIT, flags, attachments, length, sequence, function, options, links, kind
     )
+    return head + arguments
+
+
+@functools.lru_cache
+def _packer_of_sequences(count: int) -> Callable[..., bytes]:
+    return Struct(f"<{count}Q").pack
 
 
 def cancel(sequence: int, scope: int) -> bytes:

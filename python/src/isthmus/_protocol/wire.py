@@ -253,6 +253,11 @@ def payload(codec: int, data: Bytes, buffers: Sequence[Bytes] = ()) -> tuple[byt
     return _PAYLOAD.pack(codec, FORM_ATTACHED, len(buffers), 0), [data, *buffers]
 
 
+def inline_payload(codec: int, data: bytes) -> bytes:
+    """Like `payload`, for data below `INLINE_BYTES_MAX` without buffers."""
+    return _PAYLOAD.pack(codec, FORM_INLINE, 0, len(data)) + data
+
+
 def decode_report(data: Bytes, found: Record, attachments: Sequence[Bytes] = ()) -> tuple[int, bytes]:
     """Decode the number of the request, and the neutral value that answers it."""
     body = data[: found.end]

@@ -42,7 +42,7 @@ class FutureInternals(Entry[T]):
     _owner: Owner
     #: The options `timeout` and `deadline`, for error messages. Only set if the task has one of them.
     _limits: outcomes.Limits
-    #: Objects that must exist until the task has ended. Only set if there are any.
+    #: Objects that must exist until the task has ended, or None. Reading an unset slot would be slow.
     _kept: Any
     #: A `LostValue`. Only set if the task ended with a value, and fetching it gave `ValueLost`.
     _lost: Any
@@ -129,7 +129,7 @@ class FutureInternals(Entry[T]):
             value, error = outcomes.result_of(details, parts, self.task_id, getattr(self, "_limits", None))
         if error is not None:
             outcomes.add_versions(error, self._owner, self._outcome_head())
-        elif details is None and type(getattr(self, "_kept", None)) is outcomes.OnHit:
+        elif details is None and type(self._kept) is outcomes.OnHit:
             self._kept.report(self._head, data)
         with outcome_lock:
             # Another thread may have been faster. All callers must get the same object.

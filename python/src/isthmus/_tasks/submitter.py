@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import pickle
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import CancelledError
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -17,7 +17,7 @@ from .._base import import_guard as _import_guard
 from .._base import limits
 from .._base.interrupts import raise_if_from_handler
 from .._protocol import client_records, transfer_records, wire
-from .._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
+from .._protocol.client_records import SUBMIT_BYTES
 from .._session.future_internals import set_limits
 from .._session.link.option_sets import OptionSet, option_set
 from .._session.task_table import set_label
@@ -47,8 +47,7 @@ _dumps = pickle.dumps
 _PLAIN: Final = frozenset({type(None), bool, int, float, complex, str})
 #: Contains "ps1" in interactive sessions; see `_interrupts.is_interactive`.
 _system: Final = vars(sys)
-#: The size of a submit record without its inline arguments.
-_HEAD: Final = wire.RECORD_HEADER_BYTES + BODY_BYTES
+_DEPENDENCIES_MAX: Final = limits.DEPENDENCIES_PER_TASK_MAX
 #: Makes the `CachedCalls` of a submitter. A higher layer adds it, because they use services.
 makes_cached_calls: Final[list[Callable[[Submitter], Any]]] = []
 
@@ -104,7 +103,7 @@ class Submitter:
                 self._actors, self._ledger.direct = made, made.answers
         return self._actors
 
-    def submit(  # noqa: PLR0912, PLR0915 - what runs for each task, in one piece
+    def submit(  # noqa: PLR0912 - each further call would add 1 % to the cost of an empty task
         self, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[T]:
         """Convert a call to a task."""
@@ -122,94 +121,64 @@ class Submitter:
                 return submit_swift(self, function, args, kwargs, options)
             else:
                 number, options = self._number(function, options)
-        engine = self.engine
-        future: Future[T] | None = None
         try:
             try:
-                is_plain = are_futures = number != 0 and not kwargs
-                sent = args
-                for argument in args:
-                    if type(argument) is not Future:
-                        are_futures = False
-                    if type(argument) not in _PLAIN:
-                        if type(argument) is not bytes:
-                            is_plain = False
-                        elif len(argument) >= OUT_OF_BAND_BYTES_MIN:
-                            is_plain, sent = False, with_out_of_band(args)
-                if is_plain:
-                    data, buffers, dependencies = _dumps((args, kwargs), PROTOCOL), None, None
-                elif are_futures:
-                    data, buffers, dependencies = pack_futures(engine, args)
-                else:
-                    value = (sent, kwargs) if number else (function, sent, kwargs)
-                    data, buffers, dependencies = pack(engine, value, self._snapshot)
+                data, buffers, dependencies = self._pack(number, function, args, kwargs)
             except Exception as error:
                 return self._not_submitted(error, function, args, kwargs, options)
-            count = len(data)
-            links = len(dependencies) if dependencies else 0
             if (
-                buffers or links > limits.DEPENDENCIES_PER_TASK_MAX or count >= limits.INLINE_BYTES_MAX
-                or self._running is not None or hooks or (dependencies and 0 in dependencies)
+                buffers or len(data) >= limits.INLINE_BYTES_MAX or self._running is not None or hooks
+                or (dependencies and (0 in dependencies or len(dependencies) > _DEPENDENCIES_MAX))
             ):  # fmt: skip
-                payload = wire.Payload(wire.PICKLE, data, buffers or ())
-                return self.add(number, options, wire.KIND_PYTHON, payload, dependencies or [])
+                payload = wire.Payload(wire.PICKLE, data, buffers)
+                return self.add(number, options, wire.KIND_PYTHON, payload, list(dependencies))
             if options.callee:
                 calls = self._actors or self.actor_calls()
                 return calls.submit(number, options, wire.KIND_PYTHON, wire.PICKLE, data, dependencies)
-            size = count + _HEAD + 8 * links
-            outbox, ledger = self._outbox, self._ledger
+            # Most tasks are small, and need none of the checks and copies of `add`.
+            ledger, size = self._ledger, SUBMIT_BYTES + len(data)
             kept: Any = "detached" if ledger.detached else data
             if dependencies:
+                size += 8 * len(dependencies)
                 if self._classes.sent:
                     self._classes.check()
                 find = ledger.kept.inputs.get
-                kept = (kept, find(dependencies[0])) if links == 1 else (kept, *map(find, dependencies))
+                is_chain = len(dependencies) == 1
+                kept = (kept, find(dependencies[0])) if is_chain else (kept, *map(find, dependencies))
             credit = ledger.credit
             if (
                 ledger.sequence >= credit.granted_tasks
                 or credit.bytes_submitted + size > credit.granted_bytes
             ) and not credit.allows(size, ledger.sequence):
-                engine.wait_for_credit(size)
-            if "ps1" in _system:
-                ledger.cells.note(ledger.sequence)
-            with self._outbox_lock:
-                if ledger.refusal is not None or number not in outbox.defined:
-                    self._check(number)
-                future = Future(engine, size, ledger.kept.functions[number], kept)
-                while not future.sequence:
-                    sequence = ledger.sequence + 1
-                    try:
-                        chosen = outbox.option_numbers[options.encoded]
-                    except KeyError:
-                        chosen = outbox.define_options(options)
-                    if ledger.labels_tasks:
-                        set_label(future, number, options.given)
-                    record = (
-                        pack_submit(
-                            4, 0, 0, count + BODY_BYTES, sequence, number, chosen, 0, 1, 0, 0, 1, 1, 0, count
-                        ) + data
-                        if not dependencies
-                        else linked_submit(sequence, number, chosen, dependencies, data),
-                    )  # fmt: skip
-                    # Otherwise a signal handler has submitted a task in the meantime. No calls here; see
-                    # `interrupts`.
-                    if ledger.sequence < sequence:
-                        is_first = not outbox.tasks
-                        future.sequence = ledger.sequence = sequence
-                        self._table[sequence] = future
-                        outbox.records += record
-                        outbox.size += size
-                        outbox.tasks += 1
-                        outbox.task_bytes += size
-                        credit.bytes_submitted += size
-            if is_first or not 0 < outbox.size < limits.FRAME_BYTES:
-                engine.send_gathered(is_first)
+                self.engine.wait_for_credit(size)
+            inline = wire.inline_payload(wire.PICKLE, data)
+            return self._append(number, options, wire.KIND_PYTHON, inline, dependencies, size, kept)
         except (StaleNumber, LimitExceeded) as error:
             return self._not_submitted(error, function, args, kwargs, options)
         except BaseException as error:
-            engine.cancelling.submit_interrupted(future, error)
+            self.engine.cancelling.submit_interrupted(None, error)
             raise
-        return future
+
+    def _pack(
+        self, number: int, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> tuple[Any, Sequence[wire.Bytes], Sequence[int]]:
+        """The pickle of a call, its buffers and its dependencies. It includes a function without a number."""
+        is_plain = are_futures = number != 0 and not kwargs
+        sent = args
+        for argument in args:
+            if type(argument) is not Future:
+                are_futures = False
+            if type(argument) not in _PLAIN:
+                if type(argument) is not bytes:
+                    is_plain = False
+                elif len(argument) >= OUT_OF_BAND_BYTES_MIN:
+                    is_plain, sent = False, with_out_of_band(args)
+        if is_plain:
+            return _dumps((args, kwargs), PROTOCOL), (), ()
+        if are_futures:
+            return pack_futures(self.engine, args)
+        value = (sent, kwargs) if number else (function, sent, kwargs)
+        return pack(self.engine, value, self._snapshot)
 
     def _not_submitted(
         self,
@@ -239,7 +208,7 @@ class Submitter:
         if number not in self._outbox.defined:
             raise StaleNumber
 
-    def add(  # noqa: PLR0912, PLR0915 - small tasks come here too, so nothing is moved into calls
+    def add(
         self,
         number: int,
         options: OptionSet,
@@ -264,21 +233,12 @@ class Submitter:
         if options.callee and count < limits.INLINE_BYTES_MAX and not (arguments.buffers or dependencies):
             calls = self._actors or self.actor_calls()
             return calls.submit(number, options, kind, arguments.codec, bytes(arguments.data), None, queued)
-        size = count + _HEAD + 8 * len(dependencies)
-        if size > limits.PAYLOAD_BYTES_MAX:
-            raise LimitExceeded(too_large(size), size)
-        size = min(size, limits.COUNTED_PAYLOAD_BYTES_MAX)
-        if len(dependencies) > limits.DEPENDENCIES_PER_TASK_MAX:
-            raise LimitExceeded(
-                f"{len(dependencies)} futures among the arguments of one task, more than "
-                f"dependencies_per_task_max ({limits.DEPENDENCIES_PER_TASK_MAX})"
-            )
+        size = _credit_for(count, len(dependencies))
         if 0 in dependencies:
             return self.failed(CancelledError("a future among its arguments was cancelled"), late)
         if dependencies and self._classes.sent and kind == wire.KIND_PYTHON:
             self._classes.check()
-        outbox, ledger = self._outbox, self._ledger
-        future: Future[Any] | None = None
+        ledger = self._ledger
         try:
             if not ledger.credit.allows(size, ledger.sequence):
                 self.engine.wait_for_credit(size, late)
@@ -295,53 +255,74 @@ class Submitter:
                 payload, attachments = transfer_records.announcement(arguments.codec, upload), []
             else:
                 payload, attachments = wire.payload(arguments.codec, data, arguments.buffers)
+        except BaseException as error:
+            if queued is None:
+                self.engine.cancelling.submit_interrupted(None, error)
+            raise
+        return self._append(
+            number, options, kind, payload, dependencies, size, kept,
+            attachments=attachments, upload=upload, flags=flags, late=late, queued=queued,
+        )  # fmt: skip
+
+    def _append(  # noqa: PLR0912 - as in `submit`
+        self, number: int, options: OptionSet, kind: int, payload: bytes, dependencies: Sequence[int],
+        size: int, kept: Any, attachments: Sequence[wire.Bytes] = (), upload: Sequence[wire.Bytes] = (),
+        flags: int = 0, late: bool = False, queued: Future[Any] | None = None,
+    ) -> Future[Any]:  # fmt: skip
+        """Give a task its sequence number and its future, and put its record into the outbox.
+
+        The caller has waited for `size` bytes of credit. The future holds `kept` for a replay.
+        """
+        engine, ledger, outbox = self.engine, self._ledger, self._outbox
+        future: Future[Any] | None = None
+        try:
             if "ps1" in _system:
                 ledger.cells.note(ledger.sequence)
             with self._outbox_lock:
-                self._check(number, late)
+                if ledger.refusal is not None or number not in outbox.defined:
+                    self._check(number, late)
                 function = ledger.kept.functions[number]
-                future = Future(self.engine, size, function, kept) if queued is None else sized(queued, size)
-                parent = self._parent()
+                future = Future(engine, size, function, kept) if queued is None else sized(queued, size)
+                parent = None if engine.blocked is None else engine.blocked.subtasks.parent()
                 while not future.sequence:
                     sequence = ledger.sequence + 1
-                    chosen = outbox.define_options(options)
+                    chosen = outbox.option_numbers.get(options.encoded)
+                    if chosen is None:
+                        chosen = outbox.define_options(options)
                     if ledger.labels_tasks:
                         set_label(future, number, options.given)
                     if options.callee and self._actors:
                         self._actors.note(options.callee)
                     record = client_records.submit(
-                        sequence, number, chosen, kind, payload, dependencies, parent,
-                        len(attachments), flags,
-                    )  # fmt: skip
-                    new, length = (record,), len(record)
-                    # A signal handler may have submitted a task in the meantime, as in `submit`.
+                        sequence, number, chosen, kind, payload, dependencies, parent, len(attachments), flags
+                    )
+                    length = len(record)
+                    # The lock does not keep a signal handler out. If one has taken this number, the loop
+                    # tries the next. The block has no calls, so none runs within it; see `interrupts`.
                     if ledger.sequence < sequence:
                         is_first = not outbox.tasks
                         future.sequence = ledger.sequence = sequence
                         self._table[sequence] = future
-                        if upload:
-                            ledger.uploads[sequence] = upload
-                        elif flags == wire.IS_ATTACHED:
-                            ledger.attached |= {sequence}
-                        outbox.records += new
-                        outbox.attachments += attachments
+                        outbox.records += (record,)
                         outbox.size += length
                         outbox.tasks += 1
                         outbox.task_bytes += size
                         ledger.credit.bytes_submitted += size
+                        if attachments:
+                            outbox.attachments += attachments
+                        elif upload:
+                            ledger.uploads[sequence] = upload
+                        elif flags == wire.IS_ATTACHED:
+                            ledger.attached |= {sequence}
                 if attachments or outbox.size >= limits.FRAME_BYTES:
                     outbox.close_frame()
-            self.engine.send_gathered(is_first)
+            if is_first or not 0 < outbox.size < limits.FRAME_BYTES:
+                engine.send_gathered(is_first)
         except BaseException as error:
             if queued is None:
-                self.engine.cancelling.submit_interrupted(future, error)
+                engine.cancelling.submit_interrupted(future, error)
             raise
         return future
-
-    def _parent(self) -> tuple[int, int] | None:
-        """Session and sequence number of the running task, if this code runs in one."""
-        blocked = self.engine.blocked
-        return None if blocked is None else blocked.subtasks.parent()
 
     def keep(self, data: wire.Bytes) -> wire.Bytes:
         """A copy of a large buffer, in the memory from which it is sent."""
@@ -398,6 +379,19 @@ class Submitter:
         refusal = self._ledger.refusal
         assert refusal is not None
         return copy.copy(refusal).with_traceback(None)
+
+
+def _credit_for(count: int, dependencies: int) -> int:
+    """The bytes that are counted for a task with `count` bytes of arguments. Raises `LimitExceeded`."""
+    size = count + SUBMIT_BYTES + 8 * dependencies
+    if size > limits.PAYLOAD_BYTES_MAX:
+        raise LimitExceeded(too_large(size), size)
+    if dependencies > _DEPENDENCIES_MAX:
+        raise LimitExceeded(
+            f"{dependencies} futures among the arguments of one task, more than "
+            f"dependencies_per_task_max ({_DEPENDENCIES_MAX})"
+        )
+    return min(size, limits.COUNTED_PAYLOAD_BYTES_MAX)
 
 
 keep_released_names(__name__)

@@ -132,7 +132,7 @@ class QueuedFuture(Future[T]):
     def __init__(self, engine: Engine, pool: Pool | None, kind: Form, arguments: Any, now: float) -> None:
         # As in `Future`, whose constructor would cost another call.
         self._owner = engine
-        self._head = self._watchers = self.flight = None
+        self._head = self._watchers = self._kept = self.flight = None
         self._data = "actor"
         self.sequence = self._size = self.offset = 0
         self._state = PENDING

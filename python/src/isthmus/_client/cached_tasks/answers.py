@@ -41,7 +41,7 @@ class Answered(Future[T]):
     def __init__(self, owner: Owner, pickled: bytes, make_task: Callable[[bytes], Future[T]]) -> None:
         self._owner = owner
         self.sequence = self._size = 0
-        self._watchers = None
+        self._watchers = self._kept = None
         self._state, self._stage = FINISHED, PICKLED
         self._data = self._pickled = pickled
         self._make_task = make_task

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from ..._base.limits import FRAME_BYTES
 from ..._protocol import client_records, wire
-from ..._protocol.small_submit import BODY_BYTES, linked_submit, pack_submit
+from ..._protocol.client_records import SUBMIT_BYTES
 from ...future import Future, sized
 from ..link.option_sets import OptionSet
 from ..task_table import set_label
@@ -22,8 +22,6 @@ from .line import Callee, Line, Shape
 _monotonic = time.monotonic
 #: Contains "ps1" in interactive sessions; see `interrupts.is_interactive`.
 _system: Final = vars(sys)
-#: The size of a submit record without its inline arguments.
-_HEAD: Final = wire.RECORD_HEADER_BYTES + BODY_BYTES
 
 
 class ActorCalls:
@@ -54,7 +52,8 @@ class ActorCalls:
         """
         engine, ledger, outbox = self._engine, self._ledger, self._outbox
         count, credit, table = len(data), ledger.credit, ledger.table
-        size = count + _HEAD + 8 * len(links) if links else count + _HEAD
+        size = count + SUBMIT_BYTES + 8 * len(links) if links else count + SUBMIT_BYTES
+        payload = wire.inline_payload(codec, data)
         future: Future[Any] | None = None
         line: Line | None = None
         sends = False
@@ -96,18 +95,9 @@ class ActorCalls:
                             sends = True
                     elif callee.last in ledger.unanswered:
                         _hurry(callee)
-                    if parent is not None:
-                        payload = wire.payload(codec, data)[0]
-                        record = client_records.submit(
-                            sequence, number, chosen, kind, payload, links or (), parent, 0, flags
-                        )
-                    elif links:
-                        record = linked_submit(sequence, number, chosen, links, data)
-                    else:
-                        record = pack_submit(
-                            wire.SUBMIT, flags, 0, count + BODY_BYTES, sequence, number, chosen, 0, kind,
-                            0, 0, codec, wire.FORM_INLINE, 0, count,
-                        ) + data  # fmt: skip
+                    record = client_records.submit(
+                        sequence, number, chosen, kind, payload, links or (), parent, 0, flags
+                    )
                     length = len(record)
                     # A signal handler may have submitted a task in the meantime. No calls or jumps until the
                     # task is in all tables; see `interrupts`.
@@ -167,15 +157,12 @@ class ActorCalls:
             callee, chosen = self._callee(options.callee), outbox.define_options(options)
             _hurry(callee)
             for future, data in calls:
-                count = len(data)
-                size = count + _HEAD
+                size = len(data) + SUBMIT_BYTES
+                payload = wire.inline_payload(wire.PICKLE, data)
                 set_label(sized(future, size), number, given)
                 while not future.sequence:
                     sequence = ledger.sequence + 1
-                    record = pack_submit(
-                        wire.SUBMIT, 0, 0, count + BODY_BYTES, sequence, number, chosen, 0, wire.KIND_PYTHON,
-                        0, 0, wire.PICKLE, wire.FORM_INLINE, 0, count,
-                    ) + data  # fmt: skip
+                    record = client_records.submit(sequence, number, chosen, wire.KIND_PYTHON, payload)
                     # As in `submit`.
                     if ledger.sequence < sequence:
                         future.sequence = ledger.sequence = callee.last = callee.queued = sequence
