@@ -71,10 +71,8 @@ extension ExecutorChannel {
         input!.trimHeap()
         do {
             let direct = directDescriptor.load(ordering: .relaxed)
-            if tookOver.load(ordering: .relaxed) {
-                hideInput(true)
-                if direct < 0 { socket.awaitInput() }
-            }
+            if tookOver.load(ordering: .relaxed) { hideInput(true) }
+            if direct < 0 { socket.awaitInput() }
             let ready = direct < 0 ? DirectListener.workerToken : Poller.awaitOne(of: direct)
             let hasCall = ready != DirectListener.workerToken
             hasDirectWork.store(hasCall, ordering: .relaxed)
