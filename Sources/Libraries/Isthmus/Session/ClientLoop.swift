@@ -6,7 +6,8 @@ import Wire
 import ZeroMQ
 
 /// Runs on the client's own thread and connects the `ClientSession` that callers use with the scheduler.
-final class ClientLoop {
+// Sendable: one thread at a time uses it, which `LoopLoan` ensures.
+final class ClientLoop: @unchecked Sendable {
     private enum Token {
         static let connector: UInt64 = 0
         static let wake: UInt64 = 1
@@ -15,8 +16,8 @@ final class ClientLoop {
         static let direct: UInt64 = 4
     }
 
-    private let session: ClientSession
-    private let connector: Connector
+    let session: ClientSession
+    let connector: Connector
     private let configuration: ConnectorConfiguration
     private let settings: ClientSettings
     /// Nil without an embedded cluster. Its `endDescriptor` becomes readable when its process has ended.
@@ -24,15 +25,16 @@ final class ClientLoop {
     /// The session of another client, whose embedded cluster this one uses. The cluster ends with it.
     private let owner: ClientSession?
     private var poller: Poller
-    private var requests: [ClientRequest] = []
-    private var nextRequest = 0
+    let callers: CallerInput
+    var requests: [ClientRequest] = []
+    var nextRequest = 0
     /// The sequence number of the last task that was written in this turn.
-    private var lastWritten: UInt64?
+    var lastWritten: UInt64?
     private var isWelcomed = false
     /// When to give up waiting for the scheduler.
     private var patienceEnds: Instant
     /// Nil unless the session is durable.
-    private var log: ReturnLog?
+    var log: ReturnLog?
     /// Whether a new link was opened for the session, and is not welcomed yet.
     private var isReturning = false
     /// Whether a session follows a lost one, and is not welcomed yet.
@@ -40,7 +42,7 @@ final class ClientLoop {
     /// When to open the link of either.
     private var returnAt = Instant.distantFuture
     /// What has to be written to the new link before any other request.
-    private var repeated: ArraySlice<ClientRequest> = []
+    var repeated: ArraySlice<ClientRequest> = []
     private var lostSince: Instant?
     private var isOutageTold = false
     private var lastRefusal: String?
@@ -48,7 +50,7 @@ final class ClientLoop {
     private var backends: [UInt8: String] = [0: "native"]
     private var fallbacks = Fallbacks()
     private let console = DebugConsole()
-    private var transfers = ClientTransfers()
+    var transfers = ClientTransfers()
     private var logger: Logger { session.logger }
     /// The deadline for sending the goodbye; nil until the client closes.
     private var closesBy: Instant?
@@ -60,7 +62,16 @@ final class ClientLoop {
     private var allowsDirectCalls = false
     private var directDue = Instant.distantFuture
     private var poolsDue = Instant.distantFuture
+    private var loneTasksDue = Instant.distantFuture
+    /// When the loop wakes by itself.
+    private(set) var sleepsUntil = Instant.origin
     private var isOver = false
+
+    /// Whether the session is open, and the loop has nothing left to do but to wait.
+    var isSettled: Bool {
+        isWelcomed && !isReturning && !isRenewing && !isOver && closeAskedAt == nil && connector.isEstablished
+            && requests.isEmpty && repeated.isEmpty && callers.leftEvent == nil
+    }
 
     init(
         _ session: ClientSession, _ configuration: ConnectorConfiguration, _ settings: ClientSettings,
@@ -81,7 +92,8 @@ final class ClientLoop {
         }
         do {
             poller = try Poller()
-            try poller.watch(connector.pollDescriptor, token: Token.connector)
+            callers = try CallerInput(link: connector.pollDescriptor, wake: session.wake.rawValue)
+            try poller.watch(callers.linkForLoop, token: Token.connector)
             try poller.watch(session.wake.rawValue, token: Token.wake)
             if let cluster { try poller.watch(cluster.endDescriptor, token: Token.cluster) }
         } catch {
@@ -94,9 +106,14 @@ final class ClientLoop {
         while !isOver {
             let deadline = min(
                 connector.wakeUp, closesBy ?? patienceEnds, returnAt, confirmsBy, transfers.wakeUp, directDue,
-                poolsDue)
+                poolsDue, loneTasksDue)
             let ready = wait(until: deadline)
             let now = MonotonicClock.now
+            if let event = callers.leftEvent.take() {
+                // It came before all that is ready now, which the next wait reports again.
+                handle(event, now)
+                continue
+            }
             var hasAnswers = ready.contains { $0.token == Token.direct }
             if hasAnswers, ready.count == 1, now < deadline {
                 // A pool goes from one direct call to the next, and the scheduler hears of many at once.
@@ -114,6 +131,7 @@ final class ClientLoop {
             transfers.turn(connector, poller, token: Token.chunks, now: now)
             _ = tendDirectCalls(hasInput: hasAnswers, now)
             poolsDue = session.tendPools(now: now)
+            loneTasksDue = session.tendLoneTasks(now: now)
             let mustClose = session.takeRequests(into: &requests)
             if isWelcomed, !isReturning, !isRenewing, !isOver { writeRequests() }
             if mustClose, closesBy == nil, mayClose(now) { close(now) }
@@ -134,7 +152,8 @@ final class ClientLoop {
     private func wait(until deadline: Instant) -> [Poller.Ready] {
         let now = MonotonicClock.now
         do {
-            let ready = try poller.wait(until: deadline, now: now)
+            sleepsUntil = deadline
+            let ready = try session.loan.offering(self) { try poller.wait(until: deadline, now: now) }
             // A late wake-up means that this process was stopped. The scheduler may have been reachable all
             // the time, so the time does not count towards the reconnect timeout.
             let late = MonotonicClock.now - deadline
@@ -150,7 +169,7 @@ final class ClientLoop {
         }
     }
 
-    private func handle(_ event: ConnectorEvent, _ now: Instant) {
+    func handle(_ event: ConnectorEvent, _ now: Instant) {
         switch event {
         case .welcomed(let welcome, resumed: _): welcomed(welcome, now)
         case .received(let frame):
@@ -336,61 +355,6 @@ final class ClientLoop {
     private func end(_ error: IsthmusError) {
         session.end(error)
         isOver = true
-    }
-}
-
-// MARK: Writing
-
-extension ClientLoop {
-    private func writeRequests() {
-        defer {
-            if let lastWritten { session.wrote(lastWritten) }
-            lastWritten = nil
-        }
-        while !connector.link.isBlocked, let request = repeated.popFirst() {
-            request.write(to: connector.link, &transfers)
-            // A slice keeps its whole array, with the payloads.
-            if repeated.isEmpty { repeated = [] }
-        }
-        while nextRequest < requests.count, !connector.link.isBlocked {
-            let request = requests[nextRequest]
-            if case .release(let first) = request {
-                writeReleases(from: first)
-                continue
-            }
-            if case .submit(let task) = request { lastWritten = task.sequence }
-            request.write(to: connector.link, &transfers)
-            log?.wrote(request)
-            nextRequest += 1
-        }
-        if nextRequest == requests.count {
-            requests.removeAll(keepingCapacity: true)
-            nextRequest = 0
-        }
-    }
-
-    /// Writes consecutive releases as one record of ranges: a loop over results releases them in order.
-    private func writeReleases(from first: UInt64) {
-        var ranges: [(first: UInt64, count: UInt64)] = []
-        while nextRequest < requests.count, case .release(let sequence) = requests[nextRequest] {
-            if let last = ranges.last, last.first + last.count == sequence {
-                ranges[ranges.count - 1].count += 1
-            } else {
-                guard ranges.count < Limits.recordsPerFrameMax else { break }
-                ranges.append((sequence, 1))
-            }
-            log?.wrote(.release(sequence))
-            nextRequest += 1
-        }
-        let link = connector.link
-        link.beginRecord(.release)
-        link.writer.uint32(UInt32(ranges.count))
-        link.writer.uint32(0)
-        for range in ranges {
-            link.writer.uint64(range.first)
-            link.writer.uint64(range.count)
-        }
-        link.endRecord()
     }
 }
 

@@ -43,6 +43,7 @@ final class ClientSession: Sendable {
         var definitions = Definitions()
         var direct = DirectCalls()
         var pools = SessionPools()
+        var lone = LoneTasks()
         /// Nil unless another session follows a lost one.
         var renewal: Renewal?
         /// How many tasks of this session each attempt awaits, for the attempts that run in this process.
@@ -77,6 +78,7 @@ final class ClientSession: Sendable {
 
     let state: ClientMutex<State>
     let wake: EventFD
+    let loan: LoopLoan
     let opened = Waiter<IsthmusError?>()
     let windows = SendWindows()
     let streams = StreamLanes()
@@ -103,6 +105,7 @@ final class ClientSession: Sendable {
         state = ClientMutex(
             State(id: SessionID(randomUInt64()), renewal: settings.renewsSession ? Renewal() : nil))
         do {
+            loan = try LoopLoan()
             wake = try EventFD()
         } catch {
             throw .connection("the client cannot start: \(error)")
@@ -217,7 +220,7 @@ final class ClientSession: Sendable {
         isValue: Bool, parent: AttemptID? = TaskContext.current?.attemptID,
         observer: TaskEntry.Observer? = nil, directLimits: DirectLimits = .call
     ) throws(IsthmusError) -> (entry: TaskEntry, unwritten: DirectMessage?) {
-        var (isDirect, unwritten) = (false, DirectMessage?.none)
+        var (isDirect, isLone, unwritten) = (false, false, DirectMessage?.none)
         let (entry, mustWake) = try state.withLock { state throws(IsthmusError) -> (TaskEntry, Bool) in
             do throws(IsthmusError) {
                 if case .over(let error) = state.phase { throw error }
@@ -256,13 +259,15 @@ final class ClientSession: Sendable {
                 }
                 if case .host = call.options.role { state.direct.lastActor = sequence }
                 state.outbox.append(.submit(task))
-                return (entry, !(isDirect && state.direct.isTicking) && state.mustWake())
+                isLone = state.noteSubmission(task, isOrdinary: isLocal && call.options.role == nil)
+                return (entry, !isLone && !(isDirect && state.direct.isTicking) && state.mustWake())
             } catch {
                 state.credit.giveBack(counted)
                 throw error
             }
         }
         if mustWake { wake.signal() }
+        if isLone { writeLoneTask() }
         if let parent { handOver(upTo: entry.id, atEndOf: parent) }
         return (entry, unwritten)
     }
@@ -323,7 +328,8 @@ final class ClientSession: Sendable {
             state.outbox.append(.release(task.sequence))
             let wasLeft = state.left.remove(task.sequence) != nil
             // The loop wakes soon by itself then, and the release shares a frame with the next task.
-            let canWait = state.direct.isTicking || !wasLeft && !state.pools.busy.isEmpty
+            let canWait =
+                state.direct.isTicking || !wasLeft && (state.lone.isTicking || !state.pools.busy.isEmpty)
             return (!canWait && state.mustWake(), wasLeft ? state.takeDrained() : [])
         }
         if mustWake { wake.signal() }
@@ -450,6 +456,7 @@ extension ClientSession {
             }
             state.credit.giveBack(unfinished.bytes)
             state.leaveGraph(unfinished.place)
+            state.lone.ended(task, end)
             if unfinished.isProbe { state.pools.probes -= 1 }
             if unfinished.isAbandoned {
                 state.outbox.append(.release(task.sequence))

@@ -219,6 +219,7 @@ final class TaskHandle: Sendable {
     }
 
     private func valueFromScheduler() async -> TaskEnd {
+        if entry.end == nil { await session.readLoneOutcome(of: entry) }
         if entry.isValueLost { session.expectAgain(entry) }
         if let value = entry.value { return value }
         let waiter = Waiter<TaskEnd>()
