@@ -2,7 +2,7 @@ import Services
 import TaskModel
 import Wire
 
-/// One step of what lasts of jobs. `StoredJobChange.swift` has its stored form.
+/// One change of what lasts of jobs. `StoredJobChange.swift` has its stored form.
 enum JobChange {
     struct NewJob {
         var id: String
@@ -30,12 +30,13 @@ enum JobChange {
     case hold(key: String, job: String, until: Microseconds)
     case unhold(key: String)
     case add(NewJob)
-    case step(job: String, JobStep)
+    case addStep(NewJob, StepRequest, job: String)
+    case event(job: String, JobEvent)
     case expire(job: String)
 }
 
-/// What happens to one job.
-enum JobStep {
+/// What happens to one job, or to one step.
+enum JobEvent {
     struct End {
         var state: EnqueuedJob.State
         var time: Microseconds
@@ -45,11 +46,14 @@ enum JobStep {
         var output: [EncodedValue]?
     }
 
+    static let whileLoading: Microseconds = -1
+
     /// It has a task for its next attempt.
     case run(TaskID)
-    /// The time counts for its rate. It is 0 in a snapshot, which has the rate itself.
+    /// The time counts for its rate. It is 0 in a snapshot, which has the rate itself, and `whileLoading` if
+    /// the job keeps its turn until `begin`.
     case start(attempt: Int64, at: Microseconds)
-    /// Its task may have started under an earlier leader, which has not stored that.
+    /// Its function is loaded, or may have been called under an earlier leader, which has not stored that.
     case begin(at: Microseconds)
     case progress(EnqueuedJob.Progress)
     /// Only version 2 has stored the retries here.
@@ -62,6 +66,8 @@ enum JobStep {
     case recall(isOutdated: Bool = false, nextDue: Microseconds? = nil)
     /// Its task is being stopped.
     case cancel
+    /// It is cancelled if its task ends without a start.
+    case cancelUnlessBegun
     case update(definition: String)
     /// The time counts only if an attempt with the old arguments runs.
     case replace(definition: String, arguments: EncodedValue, due: Microseconds)
@@ -69,6 +75,16 @@ enum JobStep {
     /// What a finished job keeps for a retry. In a snapshot.
     case keep(definition: String, arguments: EncodedValue)
     case retry(at: Microseconds, client: Int64)
+    /// Its steps are dropped, and further ones get other ids. A snapshot also says whether they are outdated.
+    case beginRound(Int64, areOutdated: Bool = false)
+    /// Its attempt gives up its process, because it waits for these steps.
+    case suspend(for: [String])
+    /// The task of that attempt is over. The job gets the next one when one of those steps has ended.
+    case awaitSteps(EnqueuedJob.Past)
+    /// Its attempt has asked for a step that is not the recorded one.
+    case mismatch(String)
+    /// The job of this step has gone on after its error.
+    case handle
     /// Only version 2 has stored this.
     case past(attempt: Int64, hasBegun: Bool, retriesLeft: Int64?)
 }

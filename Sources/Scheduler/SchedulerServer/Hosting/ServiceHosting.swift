@@ -42,6 +42,7 @@ final class ServiceHosting: Part {
                 + [ledger.actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
             write: tables.state.isDurable ? { writer.write($0) } : nil)
+        if configuration.holdsJobs { host.stoppable?.holdJobs(true) }
     }
 
     var isInUse: Bool { wasCalled || ledger.actors.isInUse }
@@ -165,9 +166,7 @@ final class ServiceHosting: Part {
             equalCalls.taskGoesOn(task)
             return false
         }
-        let place = host.newestOpenCall(of: client.about.session).flatMap { service, name in
-            Limits.linePausePowers[service] == nil ? nil : WaitingLines.Place(service: service, name: name)
-        }
+        let place = host.newestOpenCall(of: client.about.session).flatMap(WaitingLines.Place.init(ofCall:))
         lines.taskWaits(task, attempt: attempt.number, of: line(of: task), at: place, now: now)
         return equalCalls.keepsSlot(task, attempt: attempt.number, at: place)
     }
@@ -232,6 +231,16 @@ final class ServiceHosting: Part {
         // A worker that returns with the task may only have prefetched it.
         let isDoubtful = host.awaitsWorkers && core.snapshot(of: task)?.started == false
         services.attemptStarted(AttemptID(task: tasks[task].id, number: isDoubtful ? 0 : tasks[task].attempt))
+    }
+
+    /// A worker reports a running attempt. An engine does not say when it has loaded the function.
+    func reportLoading(of task: TaskHandle, _ attempt: AttemptID, on worker: WorkerPeer, _ isLoading: Bool) {
+        guard let follower = host.follower(of: attempt.task), let held = core.snapshot(of: task),
+            held.attempt == attempt.number, held.worker == worker.handle
+        else { return }
+        let host = services
+        let loaded = isLoading ? .max : worker.about.isNative ? host.now : host.now + Limits.engineLoadingMax
+        follower.attemptLoads(attempt, until: loaded, host)
     }
 
     /// The outcome of a job's task has been recorded.

@@ -7,6 +7,10 @@
 //
 // One of those at the gate may be the one that ends the wait. So a line that stands still admits further
 // tasks, with pauses that grow with the number of its processes.
+//
+// The pause before the n-th further task is n × 20 ms at an event, n² × 20 ms at a queue, and n³ × 20 ms at a
+// lock or semaphore. Every fourth is the newest of the line, because what ends a wait is mostly submitted
+// last.
 
 import SchedulerCore
 import TaskModel
@@ -18,7 +22,7 @@ extension Limits {
     static let linePause = Interval.milliseconds(20)
     /// That power, by service. Programs often gather their tasks at an event, and hardly ever at a lock.
     /// Counters and topics have no lines, because a barrier or a broadcast needs all its tasks.
-    static let linePausePowers = ["events": 1, "queues": 2, "locks": 3]
+    static let linePausePowers = ["events": 1, "steps": 1, "queues": 2, "locks": 3]
     /// Of so many further tasks, one is the newest: what ends a wait is mostly submitted last.
     static let lineNewestEvery = 4
     /// A line ends when none of its tasks has waited for so long.
@@ -33,10 +37,17 @@ final class WaitingLines {
         let name: String
     }
 
-    /// A lock, a queue or an event.
+    /// A lock, a queue or an event. The steps of all jobs are one place.
     struct Place: Hashable {
         let service: String
         let name: String
+
+        init?(ofCall call: (service: String, verb: String, name: String)) {
+            let isStep = call.service == "jobs" && ["step", "step_result"].contains(call.verb)
+            service = isStep ? "steps" : call.service
+            name = isStep ? "" : call.name
+            if Limits.linePausePowers[service] == nil { return nil }
+        }
     }
 
     private final class Line {
