@@ -72,14 +72,13 @@ def test_a_job_outlasts_any_number_of_crashes_while_its_steps_get_on(client, tmp
     assert lines(tmp_path / "log") == ["s0", "s1", "s2", "s3"]
 
 
-def test_a_running_step_outlives_the_process_of_its_job_and_is_joined(client, tmp_path):
+def test_a_running_step_outlives_the_process_of_its_job_and_is_joined(cluster, tmp_path):
+    cluster.scheduler()
+    cluster.worker(slots=3)
     (tmp_path / "hold-charge").touch()
-    # A timeout ends the attempt, unless it has given up its process before.
-    job = client.enqueue(jobs.order, tmp_path, 0, timeout=0.9, retries=20, retry_on=isthmus.TaskTimeout)
-    eventually(lambda: lines(tmp_path / "log") and job.details().errors, "the job has ended during the step")
-    (tmp_path / "hold-charge").unlink()
-    assert job.result(SECONDS)[0] == "receipt"
-    assert lines(tmp_path / "log") == ["charge", "ship"]
+    job = cluster.client().enqueue(jobs.joining, tmp_path)
+    assert job.result(SECONDS) == "receipt"
+    assert (job.status().attempt, lines(tmp_path / "log")) == (2, ["charge", "s0"])
 
 
 def test_a_retry_goes_on_at_the_failed_step_and_keeps_a_handled_error(client, tmp_path):
@@ -157,6 +156,13 @@ def test_another_step_under_a_name_fails_the_job_even_if_it_hides_the_error(clie
     assert (job.status().state, job.status().attempt, lines(tmp_path / "log")) == ("failed", 1, ["pay"])
 
 
+def test_a_job_cannot_fall_back_from_a_step_that_has_succeeded(client, tmp_path):
+    job = client.enqueue(jobs.unreadable, tmp_path)
+    with pytest.raises(isthmus.ResultNotLoadable):
+        job.result(SECONDS)
+    assert states(job) == {"first": "succeeded"}
+
+
 def test_equal_arguments_are_recognised_in_another_process(client, tmp_path):
     assert client.enqueue(jobs.with_sets, tmp_path).result(SECONDS) == "done"
     assert lines(tmp_path / "log") == ["words", "s0"]
@@ -219,6 +225,16 @@ def test_a_coroutine_gives_up_its_process_when_all_its_tasks_wait(client, tmp_pa
     assert job.result(SECONDS) == [None, 3]
 
 
+def test_a_job_keeps_its_lock_for_as_long_as_its_step_takes(client, tmp_path):
+    (tmp_path / "hold-slow").touch()
+    client.enqueue(jobs.with_lock, tmp_path).result(SECONDS)
+    assert lines(tmp_path / "log") == ["locked", "slow"]
+
+
+def test_a_step_has_the_present_globals_of_a_function_of_the_script(client):
+    assert client.enqueue(jobs.scaled_twice).result(SECONDS) == [10, 10, 20, 20]
+
+
 def test_a_timeout_around_a_step_still_ends(client, tmp_path):
     (tmp_path / "hold-slow").touch()
     assert client.enqueue(jobs.with_timeout, tmp_path).result(SECONDS) == "late"
@@ -233,8 +249,8 @@ def test_cancelling_a_job_stops_its_steps_and_a_retry_goes_on(client, tmp_path):
     with pytest.raises(CancelledError):
         job.result(SECONDS)
     assert states(job) == {"only": "cancelled"}
+    log.unlink()
     assert job.retry()
-    log.unlink(missing_ok=True)
     os.kill(int(eventually(lambda: lines(log), "the step runs again")[0]), signal.SIGKILL)
     gate.touch()
     assert job.result(SECONDS) == "done"
