@@ -101,13 +101,13 @@ extension Jobs {
     private func startStep(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         let asked = try Asking(call)
         let job = try caller(of: call, asked.given, host)
-        let steps = job.openSteps()
         let name = asked.request.name
-        if let stop = steps.stop { return host.answer(call, stop) }
+        if let stop = job.steps?.stop { return host.answer(call, stop) }
         guard !job.isCancelled, let task = job.task else {
             throw ServiceFailure(
                 .cancelled, "the step '\(name)' is not started, because its job is cancelled")
         }
+        let steps = job.openSteps()
         if let recorded = steps.byName[name] {
             if let first = recorded.step?.asked, first.task == task, first.call != call.id {
                 let why = "the job has two steps with the name '\(name)'; add a number or a key to the name"
