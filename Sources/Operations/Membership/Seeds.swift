@@ -45,6 +45,7 @@ package struct NamedEndpoint: Hashable, Sendable {
 }
 
 /// The members that `--join` names. Files and names are read again and again, because they may change.
+/// A file has one member on each line, and `#` begins a comment.
 package struct Seeds: Sendable {
     private var named: [NamedEndpoint] = []
     private var files: [String] = []

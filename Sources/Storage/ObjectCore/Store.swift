@@ -9,6 +9,10 @@
 //     absent ──▶ requested ──▶ in memory ◀──▶ in memory and on disk ◀──▶ on disk
 //
 // `Claims.swift` decides who gets room, and `Eviction.swift` makes it.
+//
+// The bound can be exceeded by the first large results of a function, for which no room was reserved, until
+// they are spilled; by objects that other stores fetch while running tasks pin all the memory; and by the
+// claims that `Claims.swift` names.
 
 package import TaskModel
 

@@ -5,6 +5,7 @@
 //
 // A part may hold many commits or a piece of one, but a length is never cut. If a leader dies in the middle
 // of a commit, the next part has another term, and readers drop the unfinished commit.
+// Parts have no checksums: Redis is trusted to return the bytes that it was given.
 
 internal import NIOCore
 internal import TaskModel

@@ -82,6 +82,9 @@ class Client(ClosableView):
     before it exits. A signal handler may submit and cancel tasks. It may also wait, but that raises
     `RuntimeError` if the signal interrupted a client operation that must finish first.
 
+    If the `initializer` has ended its executor, or has raised `OSError` or `MemoryError`, the cause may pass.
+    So a later task tries it again in a new executor, after at least 10 s.
+
     With `max_tasks_per_child`, each call of a `map` counts as a task, or each chunk if you give a
     `chunksize`. Actor calls and tasks with `concurrency` are not counted individually. `forward_output`
     leaves out schedules, served queues and nested tasks. The progress of `packages` goes to standard error,
@@ -224,6 +227,15 @@ class Client(ClosableView):
     def options(self, **options: Unpack[Options]) -> TaskView:
         """Return a view of this client whose tasks have these options. An unknown option raises `TypeError`.
 
+        Tasks with a `concurrency` share a process if they have the same resources, labels, `mode`,
+        `concurrency`, `priority` and `idempotent`, and either all or none of them have a time limit. Each
+        task's `output` has what it wrote through Python, also in `asyncio.to_thread` and
+        `asyncio.create_task`, and is lost if the process crashes. Output of C code, child processes and
+        threads that a task starts goes to whichever task ends next.
+
+        Isthmus assumes that it has all slots of a `backend`, so tasks may wait there behind those of the
+        engine's other users.
+
         Args:
             timeout: seconds that one attempt may run before it is stopped and fails with `TaskTimeout`.
             deadline: seconds from `submit`, including waiting and retries, until `DeadlineExceeded`.
@@ -344,6 +356,10 @@ class Client(ClosableView):
         A graph has a future for each node that is still kept, and the last one is its result. The `map` of a
         detached client has one for each element, and that of a named client one for each chunk.
         Raises `UnknownBatch` if there is no such batch.
+
+        `shutdown` waits for these futures, so use `batches` if you only want to check progress. If the batch
+        is that of a lost client, all its large values are fetched or computed again into the scheduler's
+        memory.
         """
         return _batches.attach(self._connection.session(), name)
 

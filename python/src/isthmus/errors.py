@@ -114,6 +114,11 @@ class LimitExceeded(IsthmusError, ValueError):
     """Arguments or a result exceed a limit, which the message names.
 
     `size` is the size in bytes, or 0 if it is not known.
+
+    A task whose result exceeds its worker's `--object-memory` first runs again on a worker with a larger
+    store, without using a retry. It fails with this error if there is no such worker, or if it has
+    `idempotent=False`. A `put` into a full store raises this error instead of waiting, because its caller may
+    be the only one who can make room.
     """
 
     def __init__(self, message: str = "", size: int = 0) -> None:
@@ -215,6 +220,9 @@ class ValueLost(TaskLost):
 
     It is raised by the tasks that need the value, and by `result` of the value's own future. The message
     names the task that made it. The option `replicas` keeps further copies.
+
+    If computing the value again has failed, the message has that error. A later task or the next `result`
+    tries again.
     """
 
 

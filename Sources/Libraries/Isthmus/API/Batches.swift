@@ -124,6 +124,10 @@ extension Client {
     /// awaited, which needs a Python worker. A warning is logged if the batch has dropped results, because
     /// the positions in the array then differ from those of the submissions.
     ///
+    /// The array includes `put` values and the intermediate values of graphs that are still kept. Each chunk
+    /// of a named client's `map` is one task. If the batch is that of a lost client, all its large values are
+    /// fetched or computed again into the scheduler's memory.
+    ///
     /// - Throws: `IsthmusError.invalidOptions` if there is no such batch; what `submit` throws.
     public func attach<Value: Decodable & Sendable>(
         _ name: String, as type: Value.Type = Value.self

@@ -11,6 +11,14 @@ extension TaskFunction {
     /// between calls in this way, because a client has a limited number of functions. The keyword `input` is
     /// the standard input: a string, `Data`, or a task, such as another command.
     ///
+    /// A program that writes more than 256 MiB to standard output is killed, and its task fails. When the
+    /// task is cancelled or times out, the program and its descendants get SIGTERM, and SIGKILL after three
+    /// quarters of the grace period. A process of another user, as under `sudo`, can survive.
+    ///
+    /// Paths refer to the worker's machine. The client's `workingDirectory` and `environment` apply only if
+    /// the command is a driver. `CUDA_VISIBLE_DEVICES` lists the task's GPUs. A command that takes another
+    /// one as its input starts when that one has ended.
+    ///
     /// - Parameters:
     ///   - program: a path, or a name that is looked up in `PATH` on the worker.
     ///   - environment: changes to that of the worker; nil removes a variable.

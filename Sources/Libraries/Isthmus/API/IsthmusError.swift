@@ -30,6 +30,7 @@ public enum IsthmusError: Error, Sendable, Hashable {
     case workerLost(TaskFailure)
     /// A large value was lost with the workers that held it, and cannot be computed again. It is the error
     /// of the tasks that need the value, and of awaiting it. The detail names the task that made it.
+    /// If computing the value again has failed, a later task or the next `await` of `value` tries again.
     case valueLost(TaskFailure)
     /// The client's initializer raised or threw in an executor, so every task of the client fails there.
     case initializerFailed(TaskFailure)

@@ -37,6 +37,9 @@ public struct TaskOptions: Hashable, Sendable {
     /// From 1 to 65536: how many of these tasks run at once in one executor, which takes one slot. A Swift
     /// function runs in Swift tasks, and a Python function as `mode` says. `resources` are then those of
     /// each executor. Nil: one.
+    ///
+    /// Tasks share an executor if they have the same resources, labels, `mode`, `concurrency`, priority and
+    /// idempotence, and either all or none of them have a time limit.
     public var concurrency: Int?
     /// The value is only used by other tasks, and is not sent to this client.
     var isQuiet = false
@@ -255,7 +258,8 @@ extension TaskOptions {
         public var spread: Bool
         /// The engine that runs the task: "dask", "ray", "celery" or another one that has joined the
         /// cluster, or "native" for the cluster's own workers. Nil: the cluster chooses. Swift functions run
-        /// only on its own workers.
+        /// only on its own workers. The cluster assumes that it has all slots of an engine, so tasks may wait
+        /// there behind those of the engine's other users.
         public var backend: String?
         /// What kind of work the function does. It helps the cluster to choose a backend until the function
         /// has been measured.

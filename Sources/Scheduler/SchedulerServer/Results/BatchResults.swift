@@ -263,6 +263,10 @@ final class BatchResults: Part {
     //                              when a later result of their session is read, for which they were needed
     //
     // Dropping releases a task in the core, which keeps it for as long as others depend on it.
+    //
+    // For a named client that is not detached, the expiry begins when the client is lost, and again with each
+    // new leader. After a failover, inner and discarded results that a connected client had released may stay
+    // until that client leaves.
 
     /// Whether the task is a node of a graph whose value is only for other nodes.
     private func isInner(_ task: TaskHandle, of client: ClientPeer) -> Bool {

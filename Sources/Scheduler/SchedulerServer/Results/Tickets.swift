@@ -3,6 +3,10 @@
 // A *ticket* lets a client fetch or send the rest of one value at the port of one store. The client answers
 // it with the number of bytes that have arrived, and after a failure the session goes on from there. A port
 // is probed first while the value begins in the session, so one that a firewall blocks costs no wait.
+//
+// Arguments and `put` values go to the scheduler's port, because it keeps them for retries. Those of a
+// durable session or a batch take no port, because their submissions are recorded whole. Small tasks of that
+// client wait behind them.
 
 import ChunkTransport
 import Logging

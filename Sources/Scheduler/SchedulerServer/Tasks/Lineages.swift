@@ -105,6 +105,7 @@ final class Lineages: Part {
     }
 
     /// Call it before a recomputed value replaces the lost one, of which only the size is left to compare.
+    /// Comparing the contents would take a checksum of every large result.
     func compare(recomputed reference: StoredReference, of task: TaskHandle) {
         let before = objects[task].valueBytes
         guard before > 0, before != reference.object.bytes else { return }

@@ -4,6 +4,9 @@
 // A client waits when its own arguments take half of it. Tasks are refused from three quarters on, so that
 // those that were accepted have room for their results. Beyond the bound, a result fails its task. To wait
 // instead could take for ever, because only further tasks or their client may be able to free memory.
+//
+// The bound does not cover services (`--broker-memory`), messages that are being received, initializers,
+// lineage, the tables of tasks and sessions, or the temporary copies for commits and snapshots.
 
 import Logging
 import ObjectStore

@@ -5,6 +5,9 @@ functions share one. A group contains as many calls as run in `GROUP_SECONDS`, a
 the function. Calls of unknown functions and second attempts are sent alone, since the first attempt may have
 killed its worker.
 
+An unexpectedly long call delays the rest of its group. If the process dies, every unfinished call of the
+group counts as possibly started.
+
 A subclass adds an engine with four methods: `connect`, `slots`, `send` and `stop`. The engine's callbacks may
 come from any thread, and must call `ended`, `failed` or `disconnected`.
 """

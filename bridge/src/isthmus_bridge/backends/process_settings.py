@@ -2,6 +2,10 @@
 
 If calls share the process, restoring comes too late for those that ran at the same time. They all meet a
 limit; see `runtime.engine_calls`.
+
+There are gaps. A change of the umask, `sys.path`, the recursion limit or the locale is noticed only if it is
+in effect when some call ends. Variables that C code or `os.putenv` sets are not restored. A change that other
+code makes during a call, as through Dask's `Client.run`, is attributed to the call.
 """
 
 from __future__ import annotations

@@ -54,6 +54,10 @@ def command(
     `backend`. A command that serves a queue gets each message as its last argument. A Python task that takes
     the result receives a plain dict. `--memory-max` applies to all of a command's processes together.
 
+    Paths refer to the worker's machine. The client's `working_dir` and `env` apply only if the command is a
+    driver. `CUDA_VISIBLE_DEVICES` lists the task's GPUs. A command that takes another one as its input starts
+    when that one has ended.
+
     A program that writes more than 256 MiB to standard output is killed, and its task fails with
     `NotSerializable`. The result has the last 1 MiB of standard error, and `CommandFailed` the last 4 KiB. If
     a signal killed the program, the status is the negated signal number.

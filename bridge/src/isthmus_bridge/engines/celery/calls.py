@@ -1,4 +1,11 @@
-"""Signatures and canvases of Celery as functions."""
+"""Signatures and canvases of Celery as functions.
+
+- A call takes the same arguments as `delay`, and a signature keeps its options, such as `countdown` and
+  `queue`.
+- As in Celery, a task that another function calls, as in `lambda x: add(x, 1)` or `bag.map(add)`, is a plain
+  function call. An `AsyncResult` argument stays a handle.
+- A registered task is stopped only with SIGTERM.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Carries out a ticket for a chunk port, in a thread of its own, so that the link stays free for tasks."""
+"""Carries out a ticket for a chunk port, in a thread of its own, so that the link stays free for tasks.
+
+Each chunk needs the GIL, so a thread that computes in Python slows the transfer down.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,10 @@
 
 If the call cannot go there, a function runs bare and a value passes through this process, with a warning.
 `functions` applies this to what is called, and `values` to all else that a call contains.
+
+Futures and references are replaced by their values at any depth, even inside objects and closures. A remote
+function keeps Ray's rule that only top-level arguments are resolved. For calls that outlive the program, such
+as jobs, the values are always copied.
 """
 
 from __future__ import annotations
