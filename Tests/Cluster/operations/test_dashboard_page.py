@@ -146,6 +146,24 @@ def test_an_operator_finds_a_failed_job_and_runs_it_again(cluster, page, tmp_pat
     )
 
 
+def test_the_page_of_a_job_has_its_steps(cluster, page, tmp_path):
+    dashboard = Dashboard.start(cluster)
+    cluster.worker()
+    job = cluster.client().enqueue(job_tasks.order_with_steps, tmp_path, MARKUP)
+    eventually(lambda: job.status().ended, "it fails")
+    first = job.details().steps[0].id
+    page.goto(f"{dashboard.url}#job?id={job.id}")
+    rows = page.locator(".card", has_text="Steps: 3").locator("tbody tr")
+    expect(rows.locator("[data-title=Step]")).to_have_text(["count", "pause", "invoice"])
+    expect(rows.last).to_contain_text(f"order {MARKUP} has no database")
+    assert page.locator("body script, main img").count() == 0
+    (tmp_path / "database").touch()
+    for name in ["Retry", "Run all steps again"]:
+        button(page, name).click()
+    expect(rows.locator(".badge")).to_have_text(["succeeded"] * 3)
+    assert job.details().steps[0].id != first
+
+
 def test_a_bulk_action_takes_the_jobs_that_its_dialog_has_counted(cluster, page):
     dashboard = Dashboard.start(cluster)
     cluster.worker()

@@ -93,3 +93,32 @@ def test_commands_and_views_name_a_full_disk(cluster, tmp_path):
     puts[-1].result(DEADLINE_SECONDS)
     assert results.wait(DEADLINE_SECONDS) == 0
     assert job.status().state == "cancelled"
+
+
+def test_the_command_shows_the_steps_of_a_job_and_retries_it(cluster, tmp_path):
+    cluster.scheduler()
+    cluster.worker()
+    job = cluster.client().enqueue(job_tasks.order_with_steps, tmp_path, "7\x1b[2J")
+    eventually(lambda: job.status().ended, "it fails")
+    table = cluster.verb("jobs", "show", job.id).stdout.partition("\n\n")[2]
+    assert [line.split()[:4] for line in table.splitlines()] == [
+        ["STEP", "FUNCTION", "STATE", "ATTEMPTS"],
+        ["count", "builtins:len", "succeeded", "1"],
+        ["pause", "(sleep)", "succeeded", "0"],
+        ["invoice", "job_tasks:invoice", "failed", "1"],
+    ]
+    assert "has no database" in table
+    assert "\x1b" not in table
+
+    def steps():
+        return cluster.listing("jobs", "show", job.id)["steps"]
+
+    first = steps()
+    assert first[0]["enqueued_us"] <= first[0]["ended_us"] <= first[2]["enqueued_us"]
+    cluster.verb("jobs", "retry", job.id)
+    eventually(lambda: job.status().ended, "it fails again")
+    assert steps()[0] == first[0]
+    (tmp_path / "database").touch()
+    cluster.verb("jobs", "retry", job.id, "--anew")
+    job.result(DEADLINE_SECONDS)
+    assert steps()[0]["id"] != first[0]["id"]

@@ -75,3 +75,9 @@ def edit(log, text, gate=None):
     if gate is not None:
         tasks.wait_for_file(gate)
     return text
+
+
+def order_with_steps(folder, order):
+    isthmus.step("count", len, order).result()
+    isthmus.sleep("pause", 0)
+    return isthmus.step("invoice", invoice, folder, order).result()

@@ -72,9 +72,14 @@ struct RetryJobs: AsyncParsableCommand {
             "A cancelled job is retried only by its id, or with --state cancelled. Others stay as they are.")
 
     @OptionGroup var chosen: ChosenJobs
-    @Flag(help: "Also retry jobs that are not idempotent, and may have done their work.") var force = false
+    @Flag(help: "Also retry jobs and steps that are not idempotent, and may have done their work.")
+    var force = false
+    @Flag(help: "Run all steps again. Otherwise a job goes on at its failed step.") var anew = false
 
-    func run() async throws { try await chosen.change("retry", ["force": .bool(force)], done: "retried") }
+    func run() async throws {
+        let arguments: [String: NeutralValue?] = ["force": .bool(force), "anew": anew ? .bool(true) : nil]
+        try await chosen.change("retry", arguments, done: "retried")
+    }
 }
 
 /// `isthmus jobs run-now`

@@ -6,7 +6,8 @@ internal import Wire
 enum JobViews {
     /// The page asks every second.
     private static let outputBytesMax = 64 << 10
-    private static let changeParameters = ["do", "id", "until", "as_of", "force", "may_skip"]
+    private static let stepsPerPage = 200
+    private static let changeParameters = ["do", "id", "until", "as_of", "force", "anew", "may_skip"]
     private static let verbs = [
         "retry": "retry", "cancel": "cancel_many", "delete": "delete", "run_now": "run_now",
     ]
@@ -41,10 +42,16 @@ enum JobViews {
                 let matching = try await call(control, "jobs", "list_counts", "", arguments)
                 return ["all": ServiceRow(totals), "matching": matching] as JSONObject
             },
-            View("job", parameters: ["id"]) { given in
-                let tail = [("tail", NeutralValue(outputBytesMax))]
+            View("job", parameters: ["id", "after"]) { given in
+                let id = try given.text("id")
+                let job = try await call(
+                    control, "jobs", "show", id, [("tail", NeutralValue(outputBytesMax))])
+                let after = NeutralValue(try given.number("after", in: 0...Int.max, or: 0))
+                let page = try await call(
+                    control, "jobs", "steps", id, [("after", after), ("limit", NeutralValue(stepsPerPage))])
                 // At the top, its `error` would look like that of the view.
-                return ["job": try await call(control, "jobs", "show", try given.text("id"), tail)]
+                return ["job": job, "steps": page.rows("steps"), "next_page": page.number("next")]
+                    as JSONObject
             },
             View("schedules") { _ in
                 ["schedules": try await control.listing(of: "schedules").map(ServiceRow.init)]
@@ -82,6 +89,7 @@ enum JobViews {
             arguments[name] = NeutralValue(try given.number(name, in: 0...Int.max, or: 0))
         }
         if try flag("force", given) { arguments["force"] = .bool(true) }
+        if try flag("anew", given) { arguments["anew"] = .bool(true) }
         var changed: Int64 = 0
         var skipped: [String: Int64] = [:]
         while true {

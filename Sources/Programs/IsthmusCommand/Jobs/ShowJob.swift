@@ -8,7 +8,7 @@ internal import Wire
 /// `isthmus jobs show JOB`
 struct ShowJob: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show a job, and the errors of its attempts.")
+        commandName: "show", abstract: "Show a job, its steps, and the errors of its attempts.")
 
     @Argument(help: "A job's id, as `isthmus jobs` prints it.") var job: String
     @Flag(help: "Show its arguments too. This needs a client's access, and a worker for pickled ones.")
@@ -25,11 +25,40 @@ struct ShowJob: AsyncParsableCommand {
         let found = try await cluster.job(job)
         var call: JobArguments?
         if arguments { call = try await JobArguments.of([found], connection, cluster).first }
+        let steps = found.number("steps") ?? 0 > 0 ? try await steps() : []
         if json {
             return try JSONOutput.show(
-                ["job": found, "arguments": call?.json] as JSONObject, keepsKeys: true)
+                ["job": found, "steps": steps, "arguments": call?.json] as JSONObject, keepsKeys: true)
         }
-        try Screen.show(Self.story(of: found, arguments: call?.text))
+        try Screen.show(Self.story(of: found, arguments: call?.text) + Self.table(of: steps))
+    }
+
+    private func steps() async throws -> [ServiceRow] {
+        var steps: [ServiceRow] = []
+        var after: Int64? = 0
+        while let from = after {
+            let place = NeutralValue.map([NeutralPair(.string("after"), .int(from))])
+            let page = ServiceRow(try await cluster.ask("jobs", "steps", job, arguments: place).result)
+            steps += page.rows("steps")
+            after = page.number("next")
+        }
+        return steps
+    }
+
+    private static func table(of steps: [ServiceRow]) -> String {
+        if steps.isEmpty { return "" }
+        var table = Table([
+            .text("STEP"), .text("FUNCTION"), .text("STATE"), .number("ATTEMPTS"), .text("STARTED"),
+            .text("ENDED"), .text("ID"), .text("ERROR"),
+        ])
+        for step in steps {
+            let end = step["state"] == "scheduled" ? "due \(step.time("due"))" : step.time("ended")
+            table.add([
+                step["name"], step.flag("sleep") ? "(sleep)" : step["path"], step["state"], step["attempt"],
+                step.time("enqueued"), end, step["id"], step["error"],
+            ])
+        }
+        return "\n" + table.lines.map { $0 + "\n" }.joined()
     }
 
     /// Also the beginning of `isthmus explain JOB`.

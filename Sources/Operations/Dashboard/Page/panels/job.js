@@ -33,13 +33,18 @@ export function due(job, now) {
 export function changeButtons(job, now) {
     function button(change) {
         const [label, effect] = CHANGES[change];
+        const params = { do: change, id: job.id };
+        const resumes = change === "retry" && job.steps > 0 ? " It goes on at its failed step." : "";
         return actionButton(label, {
             action: "change_jobs",
             question: `${phrase(change, `this job of ${job.path}`)}?`,
-            effect: `It ${effect}.`,
+            effect: `It ${effect}.${resumes}`,
             details: change === "retry" && job.idempotent === false &&
                 notice("warn", "This job is not idempotent", `It ${NOT_IDEMPOTENT}.`),
-            answers: { [phrase(change, "job")]: { do: change, id: job.id } },
+            answers: {
+                ...change === "retry" && job.steps > 0 && { "Run all steps again": { ...params, anew: true } },
+                [phrase(change, "job")]: params,
+            },
         });
     }
     return h(
@@ -50,7 +55,23 @@ export function changeButtons(job, now) {
     );
 }
 
-function render({ shown: { job }, overview }) {
+function stepsCard({ job, steps, next_page }, now) {
+    const took = (step) => step.ended_us ? duration(step.ended_us - step.enqueued_us) : "";
+    const columns = [
+        ["Step", (step) => link("job", { id: step.id }, step.name)],
+        ["Function", (step) => step.sleep ? h("span.muted", "sleep") : step.path],
+        ["State", stateBadge],
+        ["Attempts", (step) => step.sleep ? "" : count(step.attempt), "number"],
+        ["Started", (step) => moment(step.enqueued_us), "number"],
+        ["Took", (step) => isEarly(step, now) ? due(step, now) : took(step), "number"],
+        ["Error", (step) => h(".clamped", step.error), "wide"],
+    ];
+    const later = next_page && link("job", { id: job.id, after: next_page }, "Later steps");
+    return card(`Steps: ${count(job.steps)}`, table(steps, columns, empty("None")), later);
+}
+
+function render({ shown, overview }) {
+    const { job } = shown;
     const total = job.total == null ? "" : ` of ${count(job.total)}`;
     const about = facts({
         Id: h("code", job.id),
@@ -74,6 +95,7 @@ function render({ shown: { job }, overview }) {
     const errors = table(job.errors, columns, empty("None"), (row) => `${row.attempt} ${row.time_us}`);
     return [
         card(job.path, h(".body", h(".story", job.error && h("p", job.error), hint), about), stateBadge(job)),
+        job.steps > 0 && stepsCard(shown, overview.now_us),
         card("Failed attempts", errors),
         Object.entries(STREAMS).map(([stream, title]) => job[stream] && card(title, output(job[stream]))),
     ];
@@ -83,7 +105,7 @@ export default {
     name: "job",
     title: "Job",
     parent: "jobs",
-    views: ({ id }) => ({ shown: query("job", { id }) }),
+    views: ({ id, after }) => ({ shown: query("job", { id, after }) }),
     tools: (_, { shown, overview }) => shown && changeButtons(shown.job, overview?.now_us),
     render,
 };
