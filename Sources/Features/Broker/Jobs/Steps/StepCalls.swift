@@ -27,7 +27,7 @@ private struct Asking {
     init(_ call: Call) throws(ServiceFailure) {
         given = try call.arguments(
             "attempt", "name", "handled", "sleep_us", "definition", "fingerprint", "offset", "kind", "digest",
-            "options", "function")
+            "options", "function", "without_code")
         sleep = try given.number("sleep_us", in: 0...Limits.messageDelayMax)
         definition = try given.text("definition") ?? ""
         offset = Int(try given.number("offset", in: 0...Int64(Limits.stepArgumentBytesMax)) ?? 0)
@@ -92,6 +92,7 @@ extension Jobs {
                 .invalid, "the step '\(step.request.name)' cannot have steps; start them in its job")
         }
         noteStart(of: job, attempt: attempt, host)
+        if job.steps == nil { record(.beginRound(0, areOutdated: job.run?.nextDue != nil), of: job, host) }
         return job
     }
 
@@ -100,13 +101,13 @@ extension Jobs {
     private func startStep(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         let asked = try Asking(call)
         let job = try caller(of: call, asked.given, host)
-        let steps = job.openSteps()
         let name = asked.request.name
-        if let stop = steps.stop { return host.answer(call, stop) }
+        if let stop = job.steps?.stop { return host.answer(call, stop) }
         guard !job.isCancelled, let task = job.task else {
             throw ServiceFailure(
                 .cancelled, "the step '\(name)' is not started, because its job is cancelled")
         }
+        let steps = job.openSteps()
         if let recorded = steps.byName[name] {
             if let first = recorded.step?.asked, first.task == task, first.call != call.id {
                 let why = "the job has two steps with the name '\(name)'; add a number or a key to the name"
@@ -127,7 +128,9 @@ extension Jobs {
         let waits =
             step.end == nil && asked.sleep == nil && steps.unfinished <= Limits.waitingStepCallsMax
             && asked.offset == 0 && call.valueBytes <= Limits.waitingStepBytesMax
-        if waits { keep(call, for: name, among: steps) } else { answer(call, about: step, host) }
+        guard waits else { return answer(call, about: step, host) }
+        keep(call, for: name, among: steps)
+        host.mayDelayStore = true
     }
 
     /// Adds nothing if the beginning of its arguments is missing.
@@ -165,7 +168,7 @@ extension Jobs {
     private func define(_ asked: Asking, in job: EnqueuedJob, for call: Call, _ host: ServiceHost)
         throws(ServiceFailure) -> JobDefinition?
     {
-        let code = job.definition?.template.code
+        let code = try asked.given.flag("without_code") == true ? nil : job.definition?.template.code
         let source = code == nil ? "" : job.definition?.name.prefix { $0 != "@" } ?? ""
         let name = "\(source)/\(asked.definition)"
         if let known = state.definitions[name] { return known }
