@@ -27,7 +27,7 @@ private struct Asking {
     init(_ call: Call) throws(ServiceFailure) {
         given = try call.arguments(
             "attempt", "name", "handled", "sleep_us", "definition", "fingerprint", "offset", "kind", "digest",
-            "options", "function")
+            "options", "function", "without_code")
         sleep = try given.number("sleep_us", in: 0...Limits.messageDelayMax)
         definition = try given.text("definition") ?? ""
         offset = Int(try given.number("offset", in: 0...Int64(Limits.stepArgumentBytesMax)) ?? 0)
@@ -101,13 +101,13 @@ extension Jobs {
     private func startStep(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         let asked = try Asking(call)
         let job = try caller(of: call, asked.given, host)
-        let steps = job.openSteps()
         let name = asked.request.name
-        if let stop = steps.stop { return host.answer(call, stop) }
+        if let stop = job.steps?.stop { return host.answer(call, stop) }
         guard !job.isCancelled, let task = job.task else {
             throw ServiceFailure(
                 .cancelled, "the step '\(name)' is not started, because its job is cancelled")
         }
+        let steps = job.openSteps()
         if let recorded = steps.byName[name] {
             if let first = recorded.step?.asked, first.task == task, first.call != call.id {
                 let why = "the job has two steps with the name '\(name)'; add a number or a key to the name"
@@ -168,7 +168,7 @@ extension Jobs {
     private func define(_ asked: Asking, in job: EnqueuedJob, for call: Call, _ host: ServiceHost)
         throws(ServiceFailure) -> JobDefinition?
     {
-        let code = job.definition?.template.code
+        let code = try asked.given.flag("without_code") == true ? nil : job.definition?.template.code
         let source = code == nil ? "" : job.definition?.name.prefix { $0 != "@" } ?? ""
         let name = "\(source)/\(asked.definition)"
         if let known = state.definitions[name] { return known }
