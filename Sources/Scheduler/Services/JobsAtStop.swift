@@ -4,6 +4,8 @@ package struct JobsAtStop: Sendable {
     package var running = 0
     /// Those that this scheduler will not start.
     package var waiting = 0
+    /// The messages that wait for the function of a served queue, or that it has not finished.
+    package var messages = 0
 
     package init() {}
 }
@@ -17,7 +19,16 @@ package protocol StoppableService: HostedService {
     func holdJobs(_ isHeld: Bool)
 }
 
+/// A service whose messages are work that the cluster has accepted.
+package protocol ServingService: HostedService {
+    var servedMessages: Int { get }
+}
+
 extension ServiceHost {
+    package var servedMessages: Int {
+        services.reduce(0) { $0 + (($1 as? any ServingService)?.servedMessages ?? 0) }
+    }
+
     package var stoppable: (any StoppableService)? {
         services.lazy.compactMap { $0 as? any StoppableService }.first
     }

@@ -48,7 +48,8 @@ extension WorkerLoop {
         case .reportStarted(let handle):
             // A direct call may have ended in the turn of its announcement.
             guard let id = core.id(of: handle) else { break }
-            link.reportStarted(CollectionOfOne(id), flags: loading.noteReport(of: id) ? Record.isLoading : 0)
+            link.reportStarted(
+                CollectionOfOne(id), flags: executors.loading.noteReport(of: id) ? Record.isLoading : 0)
         case .conclude(let handle, let status, let reason, let executor):
             conclude(handle, status, reason, executor)
             release(handle)
@@ -63,7 +64,7 @@ extension WorkerLoop {
 
     @discardableResult func release(_ handle: AttemptHandle) -> AttemptPayload {
         simulation?.notes(.releases(handle, values[handle].payload))
-        loading.forget(values[handle].id)
+        executors.loading.forget(values[handle].id)
         let payload = values.release(handle, now: now)
         definitions.release(payload.function)
         return payload
@@ -105,7 +106,7 @@ extension WorkerLoop {
         definitions.writeNeeds(
             of: payload.function, to: process, isActorCall: core.isActorCall(handle),
             folder: environments.folder(of: process.environment))
-        loading.send(values[handle].id, of: definitions.name(of: payload.function), to: process)
+        executors.loading.send(values[handle].id, of: definitions.name(of: payload.function), to: process)
         payload.write(to: &process.output, isBatched: core.isBatched(handle))
     }
 

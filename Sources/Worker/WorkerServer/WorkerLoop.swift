@@ -58,7 +58,6 @@ package final class WorkerLoop {
     let joined: @Sendable () -> Void
 
     package internal(set) var core: WorkerStateMachine
-    var loading = LoadingAttempts()
     var poller: Poller
     var connector: Connector?
     package let link = SchedulerLink()

@@ -203,6 +203,18 @@ def test_the_grace_ends_and_a_warning_counts_what_is_lost(start):
     assert "1 interrupted after the shutdown grace, 2 waiting. They are lost" in errors
 
 
+def test_a_warning_counts_the_lost_messages_of_served_queues(start):
+    program = start("""
+        with isthmus.Client(slots=1, shutdown_grace=0) as client:
+            client.queue("unserved").put_many(range(5)).result()
+            client.queue("mail").put_many(range(3)).result()
+            client.serve("mail", lambda _: hold())
+            await_attempt()
+    """)
+    _, errors = program.communicate(timeout=DEADLINE_SECONDS)
+    assert "unfinished messages of served queues: 3. They are lost" in errors
+
+
 def test_an_interrupt_ends_the_grace(start):
     program = start("""
         with isthmus.Client(slots=1, shutdown_grace=600, state="orders") as client:

@@ -122,6 +122,7 @@ final class JobStarter {
         if definition.probe === job { definition.probe = nil }
         if job.steps?.areOutdated == true { service.beginAnew(job, host) }
         service.record(.run(task), of: job, host)
+        if let steps = job.steps { steps.replay = task }
         // A job waits for each of its steps, so the store is left out where a second run is allowed.
         if job.step != nil, definition.isIdempotent {
             host.runAtOnce(definition.template, as: task, arguments: arguments)

@@ -110,7 +110,10 @@ extension Jobs {
         }
         if outcome.status != .value { note(outcome.problem, of: job, host) }
         if let due = run.nextDue { return wait(.delay, until: due, with: job.past, job, host) }
-        if outcome.status == .value { return succeed(job, with: outcome, host) }
+        if outcome.status == .value {
+            warnOfSkippedSteps(of: job, in: task, host)
+            return succeed(job, with: outcome, host)
+        }
         if repeats(job, after: outcome, host) { return }
         let problem = outcome.problem + Self.verdict(on: job, after: outcome.ending)
         end(job, as: .failed, problem, keeping: outcome.record, output: outcome.output, host)

@@ -6,7 +6,7 @@ import Services
 import TaskModel
 import Wire
 
-final class Queues: HostedService {
+final class Queues: ServingService {
     private struct Put {
         let call: Call
         let delay: Microseconds
@@ -27,6 +27,7 @@ final class Queues: HostedService {
 
     var bytes: Int { state.bytes }
     var jobs: [Job] { state.jobs.all }
+    var servedMessages: Int { state.queues.values.reduce(0) { $0 + ($1.job == nil ? 0 : $1.messages.count) } }
     var wakeUp: Microseconds { state.changed.isEmpty ? min(dispatcher.wakeUp, roomCheck) : 0 }
 
     func apply(_ change: Change) throws(WireError) { try state.apply(change) }

@@ -42,11 +42,17 @@ struct JobGrace: Sendable {
     }
 
     private func report(on jobs: JobsAtStop) -> String {
-        guard jobs.running + jobs.waiting > 0 else { return "" }
+        var left: [String] = []
+        if jobs.running + jobs.waiting > 0 {
+            left.append(
+                "unfinished jobs: \(jobs.running) interrupted after the shutdown grace, "
+                    + "\(jobs.waiting) waiting")
+        }
+        if jobs.messages > 0 { left.append("unfinished messages of served queues: \(jobs.messages)") }
+        guard !left.isEmpty else { return "" }
         let fate =
             stateFolder.map { "They are kept in \($0) for the next start" }
             ?? "They are lost, because the cluster has no state folder"
-        return "the embedded cluster ends with unfinished jobs: \(jobs.running) interrupted after the "
-            + "shutdown grace, \(jobs.waiting) waiting. \(fate)"
+        return "the embedded cluster ends with \(left.joined(separator: ", and ")). \(fate)"
     }
 }

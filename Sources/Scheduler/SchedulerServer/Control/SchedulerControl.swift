@@ -60,7 +60,9 @@ package struct SchedulerControl: Sendable {
     package func prepareToStop(startsSteps: Bool) async throws(ControlError) -> JobsAtStop {
         try await ask { desk in
             let host = desk.hosting.services
-            return .success(host.stoppable?.prepareToStop(startsSteps: startsSteps, host) ?? JobsAtStop())
+            var jobs = host.stoppable?.prepareToStop(startsSteps: startsSteps, host) ?? JobsAtStop()
+            jobs.messages = host.servedMessages
+            return .success(jobs)
         }
     }
 

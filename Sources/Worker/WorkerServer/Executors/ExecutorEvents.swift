@@ -63,7 +63,7 @@ extension WorkerLoop {
             if let number = fields["loaded"]?.unsigned, let session = fields["session"]?.unsigned {
                 let function = LoadingAttempts.Function(
                     session: SessionID(session), number: UInt32(truncatingIfNeeded: number))
-                return link.reportStarted(loading.noteLoaded(function, in: process))
+                return link.reportStarted(executors.loading.noteLoaded(function, in: process))
             }
             guard let field = fields["metrics"] ?? fields["direct"] else { return }
             if field.name == "direct" { process.takesDirectCalls = true }

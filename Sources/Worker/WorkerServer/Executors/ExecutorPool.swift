@@ -23,6 +23,7 @@ final class ExecutorPool {
     private(set) var processes: [ExecutorProcess?] = []
     /// Those that are still ending after the core has replaced them.
     private var detached: [ExecutorProcess] = []
+    var loading = LoadingAttempts()
     /// Why each executor has last failed to start. Its next process may be starting by now.
     private(set) var startErrors: [ExecutorIndex: String] = [:]
     /// What the last executor of each kind in the worker's own environment has said that it offers. It

@@ -94,6 +94,23 @@ extension HostRig {
         expectNothingLeft()
     }
 
+    @Test(arguments: ["refund", "ship"], [false, true])
+    func aJobThatTakesAnotherWayIsReported(secondWay: String, failsOver: Bool) throws {
+        try rig.enqueue("a")
+        let first = rig.unfinished[0]
+        try rig.step("refund", in: first)
+        #expect(try rig.suspend(first, for: "refund"))
+        rig.succeed()
+        rig.succeed()
+        try rig.step(secondWay, in: rig.unfinished[0])
+        // A new leader does not know what the running attempt has asked for.
+        if failsOver { try lead(false) }
+        while !rig.unfinished.isEmpty { rig.succeed() }
+        #expect(try rig.status("a") == "succeeded")
+        let isReported = rig.warnings.contains { $0.contains("started the step 'refund'") }
+        #expect(isReported == (secondWay == "ship" && !failsOver))
+    }
+
     @Test func aStepThatEndsBeforeTheSuspendedAttemptWakesItsJob() throws {
         try rig.enqueue("a")
         let task = rig.unfinished[0]

@@ -73,6 +73,8 @@ final class JobSteps {
     var pieces: [String: [UInt8]] = [:]
     /// Whether a step was added or has ended since the job was last lost.
     var hasAdvanced = false
+    /// The latest task that this leader has given the job since it has steps. It sees all calls of that task.
+    var replay: TaskID?
 
     init(round: Int64, areOutdated: Bool) {
         self.round = round

@@ -25,6 +25,19 @@ extension Jobs {
         return true
     }
 
+    /// A job that races its steps, or decides by anything outside of them, can take another way when it runs
+    /// again, and then has done both. That is no error, because a deployment may remove a step too.
+    func warnOfSkippedSteps(of job: EnqueuedJob, in task: TaskID, _ host: ServiceHost) {
+        guard let steps = job.steps, steps.replay == task,
+            let skipped = steps.all.lazy.compactMap(\.step).first(where: { $0.asked?.task != task })
+        else { return }
+        host.warn(
+            "skipped step of \(job.function)",
+            "the job \(job.id) of \(job.function) has taken another way when it ran again: an earlier "
+                + "attempt started the step '\(skipped.request.name)', and the last one did not. Unless its "
+                + "code has changed, let it decide only by the values and errors of steps")
+    }
+
     func cancelSteps(of job: EnqueuedJob, _ host: ServiceHost) {
         for step in unfinishedSteps(of: job) { cancel(step, evenIfBegun: true, host) }
     }
