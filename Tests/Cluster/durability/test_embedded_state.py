@@ -208,7 +208,7 @@ def test_a_warning_counts_the_lost_messages_of_served_queues(start):
         with isthmus.Client(slots=1, shutdown_grace=0) as client:
             client.queue("unserved").put_many(range(5)).result()
             client.queue("mail").put_many(range(3)).result()
-            client.serve("mail", lambda _: hold())
+            client.queue("mail").serve(lambda _: hold())
             await_attempt()
     """)
     _, errors = program.communicate(timeout=DEADLINE_SECONDS)

@@ -60,10 +60,11 @@ def _outcomes(
         references.keys(held, "dask", client.scheduler_info()["id"])
         if not client.sync(client.scheduler.isthmus_await, keys=list(held), seconds=_ARRIVAL_SECONDS):
             raise LookupError("the collection has a part that Dask no longer has")
+    earlier = client.get_events(WARNINGS_TOPIC)[-1:]
     futures = client.get(_graph(client, layers, resources), keys, sync=False)
     try:
         _wait(futures, raises=raises)
-        _pass_on_warnings(client, layers)
+        _pass_on_warnings(client, layers, earlier)
         good = [one for one in futures if one.status != "error"]
         values = dict(zip((one.key for one in good), client.gather(good), strict=True))
         return [(values[one.key], None) if one.key in values else (None, one.exception()) for one in futures]
@@ -74,11 +75,27 @@ def _outcomes(
                 future.release()
 
 
-def _pass_on_warnings(client: Any, layers: list[Layer]) -> None:
-    if told := dict(message for _, message in client.get_events(WARNINGS_TOPIC)):
-        keys = told.keys() & {repr(key) for nodes, _ in layers for key in nodes}
-        if keys:
-            guests.send_warning(". ".join(sorted({told[key] for key in keys})))
+def _pass_on_warnings(client: Any, layers: list[Layer], earlier: Sequence[Any]) -> None:
+    """`earlier` has the last event from before this graph, if there was any."""
+    events = client.get_events(WARNINGS_TOPIC)
+    if not events:
+        return
+    told = dict(message for _, message in events)
+    keys = told.keys() & {repr(key) for nodes, _ in layers for key in nodes}
+    if keys:
+        guests.send_warning(". ".join(sorted({told[key] for key in keys})))
+    elif _has_dropped(events, earlier):
+        guests.send_warning(
+            "Dask has dropped warnings about dask.array.store while this graph ran. If the graph stores into "
+            "an object in memory, check that the data have arrived"
+        )
+
+
+def _has_dropped(events: Sequence[Any], earlier: Sequence[Any]) -> bool:
+    if earlier:
+        return earlier[-1] not in events
+    kept = import_module("dask").config.get("distributed.admin.low-level-log-length", None)
+    return kept is not None and len(events) >= kept
 
 
 def _graph(client: Any, layers: list[Layer], resources: dict[str, float]) -> Any:
