@@ -1,5 +1,5 @@
-// A `Dictionary` and a `Set` have another order in each process. Equal values need equal bytes where a hash of
-// them is stored.
+// A `Dictionary` and a `Set` have another order in each process. Equal values need equal bytes where a hash
+// of them is stored.
 
 /// Only the encoder can tell a set from a list.
 protocol EncodableSet {}
