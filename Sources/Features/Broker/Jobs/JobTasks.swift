@@ -60,6 +60,11 @@ extension Jobs {
 
     func noteStart(of job: EnqueuedJob, attempt: Int64, isLoading: Bool = false, _ host: ServiceHost) {
         guard attempt > job.past.attempt else { return }
+        if job.isUnwanted, !job.isCancelled {
+            host.warn(
+                "late cancellation",
+                "the job \(job.id) was counted as cancelled, but its worker had just begun it, so it goes on")
+        }
         noteInterruption(of: job, host)
         if let correction = job.rate?.correction(at: host.now) { record(correction, host) }
         record(.start(attempt: attempt, at: isLoading ? JobEvent.whileLoading : host.now), of: job, host)

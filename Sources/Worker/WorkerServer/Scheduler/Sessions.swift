@@ -87,7 +87,10 @@ extension WorkerLoop {
                 store.reportAgain()
                 selfWatch.output.startOver()
                 // After a reconnect, the scheduler has to know what it still has here.
-                link.reportStarted(core.snapshot().running.map(\.attempt) + core.runningGuests())
+                let running = core.snapshot().running.map(\.attempt) + core.runningGuests()
+                let loading = Set(running.filter { executors.loading.noteReport(of: $0) })
+                link.reportStarted(running.filter { !loading.contains($0) })
+                link.reportStarted(running.filter(loading.contains), flags: Record.isLoading)
                 joined()
             case .received(let frame): absorb(frame)
             case .interrupted:

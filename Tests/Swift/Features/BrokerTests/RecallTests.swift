@@ -19,7 +19,8 @@ import Wire
         #expect(answer() == nil && later() == nil)
         rig.start(rig.unfinished[0])
         rig.jump(to: rig.host.now)
-        #expect(answer() != nil && later() != nil && rig.warnings.isEmpty)
+        #expect(answer() != nil && later() != nil && rig.warnings.count == 1)
+        #expect(rig.warnings.allSatisfy { $0.contains("the job b was counted as cancelled") })
     }
 
     @Test(arguments: [false, true]) func aRepeatedRequestWaitsAtTheNextLeader(fromSnapshot: Bool) throws {
