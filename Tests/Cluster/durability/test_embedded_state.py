@@ -215,17 +215,67 @@ def test_a_warning_counts_the_lost_messages_of_served_queues(start):
     assert "unfinished messages of served queues: 3. They are lost" in errors
 
 
-def test_an_interrupt_ends_the_grace(start):
-    program = start("""
-        with isthmus.Client(slots=1, shutdown_grace=600, state="orders") as client:
-            client.enqueue(hold)
-            await_attempt()
-            print("running")
+def interrupted(start, ending, number=signal.SIGINT):
+    """A program that has got this signal, and now waits for its job."""
+    program = start(f"""
+        import asyncio, contextlib, signal
+        signal.signal({number:d}, signal.default_int_handler)
+        client = isthmus.Client(slots=1, shutdown_grace=600, state="orders")
+        client.enqueue(hold, key="only", keep_key=600)
+        await_attempt()
+
+        async def serve():
+            async with client:
+                signal.raise_signal({number:d})
+                await asyncio.sleep(600)
+
+        {ending}
     """)
-    assert program.stdout.readline() == "running\n"
+    assert any("press Ctrl-C again" in line for line in program.stderr)
+    return program
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_an_interrupt_lets_a_running_job_finish(start, tmp_path, number):
+    program = interrupted(start, f"with client: signal.raise_signal({number:d})", number)
+    (tmp_path / "gate").touch()
+    assert "unfinished jobs" not in program.communicate(timeout=DEADLINE_SECONDS)[1]
+    with isthmus.Client(slots=1, state="orders") as client:
+        assert [(job.state, job.attempt) for job in client.jobs()] == [("succeeded", 1)]
+
+
+@pytest.mark.parametrize(
+    "ending",
+    [
+        "signal.raise_signal(2)",
+        "with contextlib.suppress(KeyboardInterrupt), client: signal.raise_signal(2)",
+        "asyncio.run(serve())",
+    ],
+)
+def test_a_second_interrupt_ends_the_grace(start, ending):
+    program = interrupted(start, ending)
     program.send_signal(signal.SIGINT)
     _, errors = program.communicate(timeout=DEADLINE_SECONDS)
     assert "1 interrupted after the shutdown grace, 0 waiting. They are kept" in errors
+
+
+def test_an_interrupt_ends_the_grace_of_an_orderly_end(start):
+    program = start("""
+        import signal
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+
+        def interrupt_during_grace(pid):
+            open("attempts", "w")
+            while (status := isthmus.get_client().enqueue(abs, 1).status()).state != "waiting" or status.task:
+                time.sleep(0.01)
+            os.kill(pid, signal.SIGINT)
+            hold()
+
+        with isthmus.Client(slots=2, shutdown_grace=600) as client:
+            client.enqueue(interrupt_during_grace, os.getpid())
+            await_attempt()
+    """)
+    assert "1 interrupted after the shutdown grace" in program.communicate(timeout=2 * DEADLINE_SECONDS)[1]
 
 
 def test_wrong_settings_are_refused(tmp_path):

@@ -270,6 +270,8 @@ DURABLE_START_SECONDS: Final = 300.0
 SHUTDOWN_GRACE_SECONDS: Final = 10.0
 #: No service manager waits that long for a program to end.
 SHUTDOWN_GRACE_SECONDS_MAX: Final = 86_400.0
+#: After Ctrl-C, a program that has waited so long for running jobs says why it has not ended.
+SHUTDOWN_NOTICE_SECONDS: Final = 1.0
 STOP_SECONDS: Final = 5.0
 #: What a cluster may take to end beyond the time for the exit of its executors. It ends by force before.
 STOP_OVERTIME_SECONDS: Final = 10.0

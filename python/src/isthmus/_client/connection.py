@@ -88,7 +88,8 @@ class Connection:
                     warns=not engine.link.has_given_up,
                     # Only an interrupt shortens the engine's patience.
                     is_patient=lambda: engine.closing.patience == limits.CLOSE_CALLS_SECONDS,
-                    waits_for_jobs=lambda: engine.closing.waits_for_jobs,
+                    waits_for_jobs=engine.closing.waits_for_jobs,
+                    is_interrupted=engine.closing.is_interrupted,
                 )
             )
             engine.shares_files = cluster.shares_files

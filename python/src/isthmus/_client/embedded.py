@@ -319,17 +319,18 @@ class Cluster:
         warns: bool = False,
         is_patient: Callable[[], bool] = lambda: False,
         waits_for_jobs: Callable[[], bool] = lambda: False,
+        is_interrupted: bool = False,
     ) -> None:
         """End the child and remove its folder. May be called again. `warns` logs if tasks were dropped.
 
         While `is_patient`, the executors get their time for threads and exit handlers. While
-        `waits_for_jobs`, running jobs get their grace.
+        `waits_for_jobs`, running jobs get their grace. A program that `is_interrupted` says that it waits.
         """
         self._stopped.set()
         process = self.process
         if self._finishes_jobs:
             self._finishes_jobs = False
-            self._finish_jobs(waits_for_jobs)
+            self._finish_jobs(waits_for_jobs, is_interrupted)
         if process.stdin is not None:
             process.stdin.close()
         if not self._await_end(is_patient):
@@ -355,15 +356,20 @@ class Cluster:
             self.state.release()
         _running_clusters.discard(self)
 
-    def _finish_jobs(self, is_patient: Callable[[], bool]) -> None:
+    def _finish_jobs(self, is_patient: Callable[[], bool], is_interrupted: bool) -> None:
         """Wait for running jobs, and log what is left. JobGrace.swift answers."""
         request, answer = _stream(self.process.stdin).fileno(), _stream(self.process.stdout).fileno()
         poller = select.poll()
         poller.register(answer, select.POLLIN)
         asked, deadline = None, math.inf
+        notice = time.monotonic() + limits.SHUTDOWN_NOTICE_SECONDS if is_interrupted else math.inf
         # A child that has ended has closed its output, and the session has reported that.
         while time.monotonic() < deadline and not poller.poll(0):
             grace = self._grace if is_patient() else 0.0
+            if grace and time.monotonic() > notice:
+                notice = math.inf
+                words = "running jobs get %g s to finish: press Ctrl-C again to stop them"
+                logging.getLogger("isthmus").warning(words, grace)
             if grace != asked:
                 asked, deadline = grace, time.monotonic() + grace + limits.STOP_SECONDS
                 with contextlib.suppress(BrokenPipeError):

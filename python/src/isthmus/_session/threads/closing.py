@@ -38,8 +38,9 @@ class Closing:
         self.patience = limits.CLOSE_CALLS_SECONDS
         #: Whether it waits without this limit for puts to a broker that outlives the client.
         self.waits_for_room = True
-        #: Whether the running jobs of an embedded cluster get their grace.
-        self.waits_for_jobs = True
+        #: Whether the program was interrupted. The first interrupt leaves running jobs their grace.
+        self.is_interrupted = False
+        self._has_grace_begun = self._is_grace_over = False
         #: Run when a closing client has no tasks left. They may still call services.
         self.last_calls: list[Callable[[], None]] = []
 
@@ -85,16 +86,21 @@ class Closing:
         self._cancelling.cancel_own(list(self._table))
         self._cancelling.let_go()
         self._link.unfetched.wanted = "none"
-        self.limit_patience(is_interrupted=True)
-        # Jobs are not tasks of this client, so only an interrupt cuts them off.
-        self.waits_for_jobs = after == "close"
+        self.limit_patience(is_interrupted=after != "close")
+        self.patience = limits.CANCEL_UNCONNECTED_SECONDS
 
     def limit_patience(self, *, is_interrupted: bool = False) -> None:
         """The program is in a hurry, so the end of the session may give up on puts at a full queue."""
         self.waits_for_room = False
         if is_interrupted:
             self.patience = limits.CANCEL_UNCONNECTED_SECONDS
-            self.waits_for_jobs = False
+            self._is_grace_over = self.is_interrupted or self._has_grace_begun
+            self.is_interrupted = True
+
+    def waits_for_jobs(self) -> bool:
+        """Asked during the grace of an embedded cluster's jobs, which an interrupt ends, as does a second."""
+        self._has_grace_begun = True
+        return not self._is_grace_over
 
     def abandon(self) -> None:
         """Like `Engine.close` without waiting, for a client to which no reference is left."""

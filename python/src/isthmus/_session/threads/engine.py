@@ -372,8 +372,12 @@ class Engine:
         `wait` is for the end of the session only.
         """
         self.closing.give_up(after)
-        # An embedded cluster has to end together with its client.
-        self.close(wait=wait or self._say_why is not None)
+        try:
+            # An embedded cluster has to end together with its client.
+            self.close(wait=wait or self._say_why is not None)
+        except KeyboardInterrupt:
+            self.closing.limit_patience(is_interrupted=True)
+            raise
 
     def _finish(self) -> None:
         """Called at the end of the background thread: say goodbye and release all resources."""
