@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import time
 from concurrent.futures import CancelledError
@@ -194,16 +195,65 @@ def test_new_code_finds_the_steps_by_their_names(client, tmp_path):
 
 
 @pytest.mark.parametrize("mode", ["process", "thread"])
-def test_a_job_that_catches_everything_gets_no_wrong_answer(client, tmp_path, mode):
+def test_a_job_that_catches_exceptions_gives_up_its_process_and_keeps_its_limit(client, tmp_path, mode):
     (tmp_path / "hold-slow").touch()
-    job = client.enqueue(jobs.swallowing, tmp_path, mode=mode, limit=isthmus.Limit("one"))
+    job = client.enqueue(jobs.catching, tmp_path, mode=mode, limit=isthmus.Limit("one"))
     without_task(job, "waiting")
     other = client.enqueue(jobs.note, tmp_path, "other", limit=isthmus.Limit("one"))
     assert "limit" in other.status().error
     (tmp_path / "hold-slow").unlink()
     assert job.result(SECONDS) == "right"
     other.result(SECONDS)
-    assert lines(tmp_path / "log") == ["slow", "tidy", "other"]
+    assert lines(tmp_path / "log") == ["slow", "other"]
+
+
+@pytest.mark.parametrize(
+    ("function", "mode"),
+    [
+        (jobs.cleaning_up, "process"),
+        (jobs.cleaning_up, "thread"),
+        (jobs.cleaning_up_in_other_task, "asyncio"),
+        (jobs.cleaning_up_after_gather, "process"),
+        (jobs.cleaning_up_after_wait, "process"),
+    ],
+)
+def test_a_job_keeps_its_process_rather_than_clean_up_early(client, tmp_path, function, mode):
+    job = client.enqueue(function, tmp_path, mode=mode)
+    eventually(lambda: lines(tmp_path / "warnings"), "the job says why it keeps its process")
+    assert re.search(r"keeps its process .*step_jobs.py:\d+ would", (tmp_path / "warnings").read_text())
+    assert not lines(tmp_path / "log")
+    assert job.run_now()
+    job.result(SECONDS)
+    assert lines(tmp_path / "log") == ["cleanup"]
+
+
+def test_mistaken_calls_say_what_to_write(client, caplog):
+    for function, args, options, words in [
+        (jobs.awaiting_sleep, (), {}, "sleep_async"),
+        (jobs.with_timeout_of_wait, (), {}, r"step\(name, function, timeout=5\)"),
+        (jobs.one, (sorted, [1]), {"reverse": True}, "write kwargs={'reverse'"),
+    ]:
+        with pytest.raises(TypeError, match=words):
+            client.enqueue(function, *args, kwargs=options).result(SECONDS)
+    assert client.enqueue(jobs.one, jobs.fetch, "url", 7, kwargs={"timeout": 60}).result(SECONDS) == 7
+    assert "does not get it" not in caplog.text
+    assert client.enqueue(jobs.one, jobs.fetch, "url", kwargs={"timeout": 60}).result(SECONDS) is None
+    assert "step() takes timeout as a task option, so fetch() does not get it" in caplog.text
+
+
+def test_an_update_with_the_function_of_a_step_names_that_of_its_job(client, tmp_path, caplog):
+    (tmp_path / "fail-a").touch()
+    with pytest.raises(ConnectionError):
+        client.enqueue(jobs.one, jobs.note, tmp_path, "a").result(SECONDS)
+    assert not client.find_jobs().update(jobs.fetch).changed
+    assert "update()" not in caplog.text
+    assert not client.find_jobs().update(jobs.note).changed
+    assert "note is a step of one" in caplog.text
+
+
+def test_a_step_polls_by_snoozing(client, tmp_path):
+    assert client.enqueue(jobs.one, jobs.poll, tmp_path).result(SECONDS) == "ready"
+    assert lines(tmp_path / "log") == ["poll"] * 3
 
 
 def test_a_job_keeps_its_process_until_its_threads_have_done_their_work(client, tmp_path):

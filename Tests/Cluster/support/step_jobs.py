@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import logging
 import os
 import signal
 import threading
@@ -130,17 +132,72 @@ def with_sets(folder):
     return crashing(folder, 1)
 
 
-def swallowing(folder):
+def catching(folder):
     try:
-        try:
-            value = step("slow", note, folder, "slow", "right").result()
-        except Exception:
-            value = "caught"
-        finally:
-            step("tidy", note, folder, "tidy").result()
-    except BaseException:
-        value = "swallowed"
-    return value
+        return step("slow", note, folder, "slow", "right").result()
+    except Exception:
+        return "caught"
+
+
+def _note_next_warning(folder):
+    def once(record):
+        logging.getLogger("isthmus").removeFilter(once)
+        tasks.append(folder / "warnings", record.getMessage())
+        return True
+
+    logging.getLogger("isthmus").addFilter(once)
+
+
+def cleaning_up(folder):
+    _note_next_warning(folder)
+    try:
+        sleep("long", DAY)
+    finally:
+        note(folder, "cleanup")
+
+
+async def cleaning_up_in_other_task(folder):
+    async def other():
+        with contextlib.ExitStack() as stack:
+            stack.callback(note, folder, "cleanup")
+            await over.wait()
+
+    _note_next_warning(folder)
+    over, task = asyncio.Event(), asyncio.ensure_future(other())
+    await isthmus.sleep_async("long", DAY)
+    over.set()
+    await task
+
+
+async def cleaning_up_after_gather(folder):
+    _note_next_warning(folder)
+    await asyncio.gather(isthmus.sleep_async("long", DAY), return_exceptions=True)
+    note(folder, "cleanup")
+
+
+async def cleaning_up_after_wait(folder):
+    _note_next_warning(folder)
+    await asyncio.wait([asyncio.ensure_future(isthmus.sleep_async("long", DAY))])
+    note(folder, "cleanup")
+
+
+def fetch(url, timeout=None):
+    return timeout
+
+
+def with_timeout_of_wait():
+    return step("only", abs, 1).result(timeout=5)
+
+
+async def awaiting_sleep():
+    await sleep("long", DAY)
+
+
+def poll(folder):
+    note(folder, "poll")
+    if len((folder / "log").read_text().split()) < 3:
+        raise isthmus.Snooze(0.01)
+    return "ready"
 
 
 def in_threads(folder):
@@ -148,11 +205,12 @@ def in_threads(folder):
         tasks.wait_for_file(folder / "go")
         return step("late", note, folder, "late", 1).result()
 
-    with ThreadPoolExecutor() as pool:
-        late = pool.submit(later)
-        threading.Timer(2.5, (folder / "waited").touch).start()
-        sleep("long", DAY)
-        return late.result()
+    # Inside `with`, the job would keep its process anyway.
+    pool = ThreadPoolExecutor()
+    late = pool.submit(later)
+    threading.Timer(2.5, (folder / "waited").touch).start()
+    sleep("long", DAY)
+    return late.result()
 
 
 def with_lock(folder):
@@ -181,7 +239,7 @@ async def gathering(folder):
         assert await step("none", abs, 0).exception_async() is None
         return sum([await step(f"c{number}", note, folder, f"c{number}", number) for number in range(3)])
 
-    return await asyncio.gather(isthmus.sleep_async("long", DAY), chain(), return_exceptions=True)
+    return await asyncio.gather(isthmus.sleep_async("long", DAY), chain())
 
 
 async def with_timeout(folder):

@@ -206,8 +206,8 @@ class TaskOptions:
         for name, value in changes.items():
             if name not in _NAMES and not isinstance(value, ActorRole):
                 message = f"{asked}() has no option {name!r}{_instead_of(name)}"
-                # These two look like `submit`, which passes every keyword to the function.
-                if asked in ("enqueue", "schedule"):
+                # These look like `submit`, which passes every keyword to the function.
+                if asked in ("enqueue", "schedule", "step"):
                     message += f" (to pass it to the function, write kwargs={{{name!r}: ...}})"
                 raise TypeError(message)
         return replace(self, **changes)

@@ -84,7 +84,9 @@ def test_each_duration_is_declared_with_timedelta() -> None:
         if DURATION.search(name)
     }
     assert len(found) > 40
-    assert [name for name, hint in found.items() if not re.search("timedelta|Duration|Seconds", hint)] == []
+    # A parameter that can only be None is there to explain why it takes no duration.
+    declared = re.compile("timedelta|Duration|Seconds|^None$")
+    assert [name for name, hint in found.items() if not declared.search(hint)] == []
     for name, hint in get_type_hints(Options).items():
         if DURATION.search(name):
             assert "timedelta" in str(hint), name

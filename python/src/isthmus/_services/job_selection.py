@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import logging
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
 from functools import partial
@@ -10,13 +11,15 @@ from typing import Any
 
 from .._base.threaded import awaitable
 from .._tasks.owner import Owner
-from . import job_definitions
+from . import job_definitions, jobs
 from .enqueued import EPOCH, JobStatus, check_listing, status_of
 from .handle import calls_of, check_name, microseconds
 from .job_calls import SERVICE, JobChanges, change, request
 from .steps import run
 
 _PAGE = 1_000
+#: The newest jobs among whose steps an update without effect looks for its function.
+_SEARCHED_JOBS = 10
 #: A larger number is most likely a timestamp, with which all jobs would be selected.
 _SINCE_SECONDS_MAX = 10 * 366 * 86_400
 
@@ -121,10 +124,25 @@ class JobSelection:
         A job is skipped if it is of another language, would lose all its files, packages and variables, or
         has a class or function of a script among its arguments, which would keep its old code. So is one with
         another function name, command line or lambda, which `Job.update` can change.
+
+        The functions of a job's steps come with that of the job, so pass the job's.
         """
         if isinstance(fn, partial):
             raise TypeError("partials of one function cannot be told apart: call update on each Job")
-        return run(job_definitions.update(self._client, fn, None, self._filter))
+        changes = run(job_definitions.update(self._client, fn, None, self._filter))
+        if not changes.changed and not changes.skipped:
+            self._warn_of_step(jobs.name_of(fn))
+        return changes
+
+    def _warn_of_step(self, name: str) -> None:
+        calls = calls_of(self._client, SERVICE)
+        for job in self.list(_SEARCHED_JOBS):
+            # The job may have been dropped meanwhile.
+            page = run(request(calls, "steps", job.id, after=0)) or {"steps": []}
+            if job.function != name and any(status_of(row).function == name for row in page["steps"]):
+                words = "update() has changed no job: %s is a step of %s, so pass that function instead"
+                logging.getLogger("isthmus").warning(words, name, job.function)
+                return
 
     def pause(self) -> bool:
         """Start no further attempt of the function's jobs, also of later ones, until `resume`.

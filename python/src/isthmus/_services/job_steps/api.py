@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import inspect
+import sys
 from collections.abc import Callable, Generator, Mapping
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
@@ -31,23 +33,29 @@ class Step(Generic[T]):
         #: Its name in the job.
         self.name: str = asked.name
 
-    def result(self) -> T:
+    def result(self, timeout: None = None) -> T:
         """Wait for the step to end, and return its value or raise its exception.
 
         After a second, and a millisecond more for each of its steps, the job gives up its process, and runs
         again when the step has ended. This method then raises an exception that `except Exception` does not
-        catch, so `finally` blocks run. Whatever the job does afterwards, it gets no further step, and its
-        result is ignored. A job keeps its process if it has `idempotent=False`, and while it holds a lock of
-        the cluster, has an unfinished nested task or a busy thread, or its event loop waits for a timer or a
-        socket.
+        catch. Whatever the job does afterwards, it gets no further step, and its result is ignored.
+
+        So that no cleanup runs early, a job keeps its process while it waits inside `with`, or a `try` with
+        `finally` or with a handler of more than `Exception`, or by `asyncio.wait` or `return_exceptions`.
+        It warns if that takes over a minute. Finalizers do not count, such as that of a paused generator, or
+        of a `TemporaryDirectory` without `with`. A job also keeps its process if it has `idempotent=False`,
+        and while it holds a lock of the cluster, has an unfinished nested task or a busy thread, or its event
+        loop waits for a timer or a socket.
 
         There is no timeout, because it could end otherwise in each attempt. Give the step a `timeout`.
         """
+        _refuse_timeout(timeout)
         value: T = _value(self._job.outcome(self._asked))
         return value
 
-    def exception(self) -> BaseException | None:
+    def exception(self, timeout: None = None) -> BaseException | None:
         """Wait like `result`, and return the exception of the step, or None if it has succeeded."""
+        _refuse_timeout(timeout)
         return self._job.outcome(self._asked)[1]
 
     async def result_async(self) -> T:
@@ -71,6 +79,14 @@ class Step(Generic[T]):
 
     def __repr__(self) -> str:
         return f"<Step {self.name!r}>"
+
+
+def _refuse_timeout(timeout: object) -> None:
+    if timeout is not None:
+        raise TypeError(
+            "the wait for a step has no timeout, because it could end otherwise in each attempt. Give the "
+            f"step its own, as in step(name, function, timeout={timeout!r}), and catch TaskTimeout"
+        )
 
 
 def _value(outcome: tuple[Any, BaseException | None]) -> Any:
@@ -106,7 +122,24 @@ def step(
     check_name("a step", name)
     job = attempt.running("step")
     call = _with_values(args, set()), _with_values(dict(kwargs or {}), set())
-    return Step(job, job.start(name, job.requests.make(fn, *call, {**task_options})))
+    made = job.requests.make(fn, *call, {**task_options})
+    if task_options:
+        _warn_of_parameters(job, fn, len(args), task_options.keys() - call[1].keys())
+    return Step(job, job.start(name, made))
+
+
+def _warn_of_parameters(job: attempt.JobAttempt, fn: Callable[..., Any], count: int, names: set[str]) -> None:
+    """Warn of the options among `names` that are also parameters which `count` arguments leave open."""
+    # `inspect.signature` is too slow for each step.
+    code = getattr(inspect.unwrap(fn), "__code__", None)
+    if code is None:
+        return
+    first = min(count + inspect.ismethod(fn), code.co_argcount)
+    for name in names.intersection(code.co_varnames[first : code.co_argcount + code.co_kwonlyargcount]):
+        job.warn(
+            f"step() takes {name} as a task option, so {code.co_name}() does not get it. To set the "
+            f"parameter, which also ends this warning, write kwargs={{{name!r}: ...}}"
+        )
 
 
 def _with_values(value: Any, around: set[int]) -> Any:
@@ -134,7 +167,10 @@ def sleep(name: str, duration: float | timedelta, /) -> None:
 
     A sleep is a step, so its name is unique in the job. It ends `duration` seconds after the job has first
     reached it, whatever later attempts ask for, or when `Job.run_now` is called. A negative duration is zero.
+    A coroutine has to use `sleep_async`.
     """
+    if sys._getframe(1).f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR):
+        raise TypeError("sleep() would block the event loop: write `await isthmus.sleep_async(...)`")
     job, asked = _begin_sleep(name, duration)
     _value(job.outcome(asked))
 

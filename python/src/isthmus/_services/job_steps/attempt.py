@@ -9,7 +9,7 @@ from concurrent.futures import CancelledError
 from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.base.exceptions import Suspension
-from isthmus_bridge.runtime import task_end
+from isthmus_bridge.runtime import guests, task_end
 
 from ..._base import current
 from ..._base.limits import CLOSE_CALLS_SECONDS, LEND_AFTER_SECONDS
@@ -24,7 +24,7 @@ from ..handle import calls_of, packed
 from ..job_calls import SERVICE, kept_record, outcome_of, request
 from ..limits import MESSAGE_BYTES_MAX
 from ..steps import run
-from . import idleness, limits
+from . import cleanup, idleness, limits
 from .requests import Request, Requests
 
 if TYPE_CHECKING:
@@ -88,13 +88,20 @@ class JobAttempt:
         #: The names of the steps whose errors it has read since it last started one.
         self._handled: list[str] = []
         self._users: set[threading.Thread] = set()
-        self._active_at = 0.0
+        self._active_at = self._cleanup_seen_at = 0.0
+        self._warnings: set[str] = set()
         #: Whether a wait was cancelled, as by a timeout. In another attempt, its step might be in time.
         self._has_given_up = False
         self._is_suspended = self._is_ending = self._has_ended = self._lends = False
         #: An error that is not the recorded outcome of a step. The next attempt might not get it, and would
         #: then go another way than this one, so this one must not go on after it.
         self._failure: BaseException | None = None
+
+    def warn(self, text: str) -> None:
+        """Log a warning in the job's output, and in the client that reads its value, once for each text."""
+        if text not in self._warnings:
+            self._warnings.add(text)
+            guests.warn_client(text)
 
     # Starting.
 
@@ -290,7 +297,25 @@ class JobAttempt:
         if self.calls.holds_locks(self._attempt) or (blocked is not None and blocked.subtasks.oldest()):
             return False
         is_own = self._is_ending or idleness.is_thread_of_job()
-        return is_own and not idleness.has_busy_threads(self._users)
+        return is_own and not idleness.has_busy_threads(self._users) and not self._has_cleanup()
+
+    def _has_cleanup(self) -> bool:
+        now = time.monotonic()
+        # Each waiting task asks, and one look takes in all tasks.
+        if now - self._cleanup_seen_at < limits.PATIENCE_SECONDS:
+            return True
+        place = cleanup.place(running_loop())
+        if place is None:
+            return False
+        self._cleanup_seen_at = now
+        end = max(now, *(step.due for step in self._awaited))
+        if end - self._active_at > limits.KEPT_WARNING_SECONDS:
+            self.warn(
+                f"a job keeps its process during a long wait, because code around {place} would otherwise "
+                "run too early. To free the process, wait without `with`, `finally`, a handler of more than "
+                "Exception, asyncio.wait and return_exceptions"
+            )
+        return True
 
     def _is_alone(self) -> bool:
         """Whether this wait is all that the job does."""

@@ -11,6 +11,8 @@ PIECE_BYTES: Final = 4 << 20
 #: it waits longer for each step that it has, about ten times as long as asking takes.
 PATIENCE_SECONDS: Final = 1.0
 PATIENCE_PER_STEP_SECONDS: Final = 1e-3
+#: A job that keeps its process only for its cleanup code gets a warning if it waits for longer than this.
+KEPT_WARNING_SECONDS: Final = 60.0
 #: The functions of which an attempt keeps the definitions, and how deep it looks for plain arguments.
 DEFINITIONS_KEPT_MAX: Final = 256
 PLAIN_DEPTH_MAX: Final = 4
