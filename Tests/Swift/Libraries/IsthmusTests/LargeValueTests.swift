@@ -43,6 +43,23 @@ import Testing
         #expect(try await shared.value == data)
     }
 
+    @Test func `Values that are kept do not change when segments are filled again`() async throws {
+        let client = try await SharedCluster.client
+        func data(_ byte: UInt8) -> Data { Data(repeating: byte, count: 2 << 20) }
+        var stored: [UInt8: RemoteTask<Data>] = [:]
+        var results: [UInt8: Data] = [:]
+        for byte in UInt8(0)..<40 {
+            let result = try await client.submit(Self.bytes, data(byte), as: Data.self).value
+            #expect(result == data(byte))
+            if byte % 13 == 3 { results[byte] = result }
+            if byte % 11 == 5 { stored[byte] = try await client.put(data(byte)) }
+        }
+        for (byte, result) in results { #expect(result == data(byte)) }
+        for (byte, value) in stored {
+            #expect(try await client.submit(Self.bytes, value, as: Data.self).value == data(byte))
+        }
+    }
+
     @Test func `Large values arrive in every way of requesting them`() async throws {
         let client = try await SharedCluster.client
         // Several callers request the value before the task has ended.
