@@ -42,7 +42,8 @@ export function changeButtons(job, now) {
             details: change === "retry" && job.idempotent === false &&
                 notice("warn", "This job is not idempotent", `It ${NOT_IDEMPOTENT}.`),
             answers: {
-                ...change === "retry" && job.steps > 0 && { "Run all steps again": { ...params, anew: true } },
+                ...change === "retry" && job.steps > 0 &&
+                    { "Run all steps again": { ...params, anew: true } },
                 [phrase(change, "job")]: params,
             },
         });
