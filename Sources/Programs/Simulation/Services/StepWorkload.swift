@@ -48,7 +48,8 @@ final class StepWorkload: ServiceWorkload {
         let user: ServiceUser
         var stages: ArraySlice<[Step]>
         var awaited: [UInt64] = []
-        var suspension: SimulatedCall?
+        /// The handler of this call keeps the execution.
+        weak var suspension: SimulatedCall?
 
         init(_ run: Run, as user: ServiceUser, of pipeline: Pipeline) {
             self.run = run

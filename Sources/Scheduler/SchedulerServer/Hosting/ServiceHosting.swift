@@ -48,7 +48,8 @@ final class ServiceHosting: Part {
                 + [ledger.actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
             write: tables.state.isDurable ? { writer.write($0) } : nil)
-        tables.state.mayDelay = { [host] in host.mayDelayStore }
+        // Some services keep the tables.
+        tables.state.mayDelay = { [weak host] in host?.mayDelayStore ?? false }
         if configuration.holdsJobs { host.stoppable?.holdJobs(true) }
     }
 

@@ -75,6 +75,18 @@ import Testing
         }
     }
 
+    /// A scheduler that is not freed keeps its descriptors, and these runs would leave thousands.
+    @Test(arguments: [WorkloadName.failover, .services]) func aRunFreesItsSchedulers(_ workload: WorkloadName)
+        throws
+    {
+        func descriptors() throws -> Int {
+            try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count
+        }
+        let before = try descriptors()
+        for seed in UInt64(1)...12 { try check(SimulationOptions(seed: seed, workloads: [workload])) }
+        #expect(try descriptors() < before + 500)
+    }
+
     @Test func seedsDiffer() {
         let first = Simulator.run(SimulationOptions(seed: 1, nodes: 5, faults: .heavy))
         let second = Simulator.run(SimulationOptions(seed: 2, nodes: 5, faults: .heavy))
