@@ -7,7 +7,7 @@
 | `got ORDER STEP VALUE` | by a job, when it has the value of a step. That is `lost` after an error |
 | `ended ORDER VALUE...` | by the program, when it has the values of all steps from the job |
 
-`Tests/Support/TestFunctions/Orders.swift` has the same step in Swift.
+`Tests/Support/TestFunctions/Orders.swift` has the same step and the same job in Swift.
 """
 
 from __future__ import annotations
@@ -74,7 +74,8 @@ def serve(client: isthmus.Client, log: str, customer: int, ended: set[int]) -> N
         if number in ended:
             continue
         is_last = os.path.exists(f"{log}.stop")
-        job = client.enqueue(order, log, number, key=str(number), keep_key=KEPT_SECONDS, **PATIENT)
+        function = isthmus.swift("takeOrder") if customer % 2 else order
+        job = client.enqueue(function, log, number, key=str(number), keep_key=KEPT_SECONDS, **PATIENT)
         note(log, "accepted", number, job.id)
         note(log, "ended", number, *job.result())
         if is_last:

@@ -1,7 +1,7 @@
 """Run jobs whose steps are in Python and Swift, and kill their program, their scheduler and their executors.
 
 No accepted job may be lost. A step must not run again once its job has got its value, and not twice at all
-if it is not idempotent. `orders.py` has the program.
+if it is not idempotent, or if its worker and its process live. `orders.py` has the program.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ import sys
 import tempfile
 import time
 from collections import Counter, defaultdict
+from collections.abc import Sequence
 from pathlib import Path
 
 from .cluster import COMMAND, PATIENCE_SECONDS, ROOT, Processes, wait_for
@@ -157,7 +158,9 @@ class Soak:
         return check(self.log.read_text().splitlines())
 
 
-def play(seed: int, shape: str, kills: int, folder: Path, swift: Path) -> Counter[str]:
+def play(
+    seed: int, shape: str, kills: int, folder: Path, swift: Path, victims: Sequence[str] = VICTIMS
+) -> Counter[str]:
     """Returns what has happened how often. Raises `SoakError` or `TimeoutError`."""
     chance, soak = random.Random(seed), Soak(folder, shape, swift)
     counts: Counter[str] = Counter()
@@ -165,12 +168,15 @@ def play(seed: int, shape: str, kills: int, folder: Path, swift: Path) -> Counte
         soak.start()
         soak.wait_for_progress()
         while counts.total() < kills:
-            for victim in chance.sample(VICTIMS, len(VICTIMS))[: kills - counts.total()]:
+            for victim in chance.sample(victims, len(victims))[: kills - counts.total()]:
                 if chance.random() >= HASTY_SHARE:
                     soak.wait_for_progress()
                 time.sleep(chance.uniform(0, PAUSE_SECONDS_MAX))
                 counts[f"kills of the {victim}"] += soak.kill(victim, chance)
         counts.update(soak.finish())
+    spares_steps = not soak.is_embedded and {"program", "scheduler"}.issuperset(victims)
+    if spares_steps and (count := counts["steps that ran again"]):
+        raise SoakError(f"{count} steps have run again, although none was interrupted")
     return counts
 
 
@@ -179,12 +185,14 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=secrets.randbelow(1_000_000))
     parser.add_argument("--kills", type=int, default=1_000, help="they are split among the shapes")
     parser.add_argument("--shapes", nargs="+", choices=SHAPES, default=SHAPES)
+    parser.add_argument("--victims", nargs="+", choices=VICTIMS, default=VICTIMS)
     parser.add_argument("--swift", type=Path, default=ROOT / ".build/release/TestFunctions")
     given = parser.parse_args()
     for shape in given.shapes:
         folder = Path(tempfile.mkdtemp(prefix="isthmus-steps-"))
+        kills = given.kills // len(given.shapes)
         try:
-            counts = play(given.seed, shape, given.kills // len(given.shapes), folder, given.swift)
+            counts = play(given.seed, shape, kills, folder, given.swift, given.victims)
         except (SoakError, TimeoutError) as error:
             sys.exit(f"{shape} with --seed {given.seed}: {error}\nThe logs are in {folder}.")
         shutil.rmtree(folder)

@@ -21,6 +21,8 @@ package struct SchedulerConfiguration: Sendable {
     /// Whether the cluster ends with the program that has started it. The next one has another address, so
     /// no client returns to it, and a session is stored only if its tasks are meant to outlive its client.
     package var isEmbedded = false
+    /// See `ServiceHost.mayRunAtOnce`.
+    package var mayRunAtOnce = false
     /// Whether no job starts before `SchedulerControl.releaseJobs`.
     package var holdsJobs = false
     /// Whether running tasks may be clients with the key of their worker.

@@ -33,6 +33,9 @@ package final class ServiceHost {
     package var slots = 0
     /// Whether a new leader still waits for workers of the previous one.
     package var awaitsWorkers = false
+    /// Whether `runAtOnce` is allowed. It is only where no worker outlives the scheduler: such a worker
+    /// could finish a task of which the next leader knows nothing, and which would then run a second time.
+    package var mayRunAtOnce = false
     /// The same moment as `now`, by a clock that never jumps.
     package var instant = Instant.origin
     /// The workers that have parts of services, with the names of these, and how often that has changed.

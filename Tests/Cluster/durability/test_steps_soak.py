@@ -21,20 +21,14 @@ HISTORY = [
 END = "ended 1 y lost"
 
 
-@pytest.mark.parametrize("shape", steps.SHAPES)
-def test_jobs_with_steps_survive_kills(shape: str) -> None:
-    command = [
-        sys.executable,
-        "-m",
-        "benchmarks.soak.steps",
-        "--seed",
-        "1",
-        "--kills",
-        "8",
-        "--shapes",
-        shape,
-    ]
-    command += ["--swift", str(RELEASE / "TestFunctions")]
+@pytest.mark.parametrize(
+    ("shape", "victims"),
+    [("embedded", steps.VICTIMS), ("standalone", steps.VICTIMS), ("standalone", ["scheduler"])],
+    ids=["embedded", "standalone", "only the scheduler"],
+)
+def test_jobs_with_steps_survive_kills(shape, victims):
+    command = [sys.executable, "-m", "benchmarks.soak.steps", "--seed", "1", "--kills", "8"]
+    command += ["--shapes", shape, "--victims", *victims, "--swift", str(RELEASE / "TestFunctions")]
     environment = os.environ | {"ISTHMUS_BINARY": str(BINARY)}
     done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

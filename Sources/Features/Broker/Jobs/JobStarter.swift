@@ -123,8 +123,8 @@ final class JobStarter {
         if job.steps?.areOutdated == true { service.beginAnew(job, host) }
         service.record(.run(task), of: job, host)
         if let steps = job.steps { steps.replay = task }
-        // A job waits for each of its steps, so the store is left out where a second run is allowed.
-        if job.step != nil, definition.isIdempotent {
+        // A job waits for each of its steps, so the store is left out where a crash interrupts the step.
+        if job.step != nil, definition.isIdempotent, host.mayRunAtOnce {
             host.runAtOnce(definition.template, as: task, arguments: arguments)
         } else {
             host.run(definition.template, as: task, arguments: arguments)

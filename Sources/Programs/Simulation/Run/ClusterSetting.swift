@@ -92,6 +92,7 @@ struct ClusterSetting {
         scheduler.core.unservableGrace = nil
         scheduler.core.dropsPerTurnMax = random.element(of: [3, Limits.dropsPerTurnMax])
         scheduler.functionsRemovedMin = 1
+        scheduler.mayRunAtOnce = options.seed.isMultiple(of: 2)
         scheduler.requirementsKeptMin = 0
         scheduler.resultsRetention = .seconds(random.element(of: [1, 20]))
         acceptor.clientLease = Limits.workerLease

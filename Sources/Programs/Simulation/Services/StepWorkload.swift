@@ -5,6 +5,7 @@
 // attempt of the job reads the stored outcome. A confirmed job ends, and succeeds only with all its steps.
 
 import ObjectStore
+import SchedulerServer
 import Services
 import TaskModel
 import Wire
@@ -113,7 +114,8 @@ final class StepWorkload: ServiceWorkload {
         world.count(service: .stepRan)
         step.starts += 1
         let isStored = step.tasks.contains(task)
-        world.expect(step.isIdempotent || isStored, "the step \(label) starts before its task is stored")
+        let mayBeEarly = step.isIdempotent && world.setting.scheduler.mayRunAtOnce
+        world.expect(mayBeEarly || isStored, "the step \(label) starts before its task is stored")
         world.expect(step.isIdempotent || step.starts == 1, "a step that is not idempotent starts twice")
         step.failures -= 1
         return step.failures < 0

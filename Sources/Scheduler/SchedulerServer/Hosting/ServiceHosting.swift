@@ -48,6 +48,7 @@ final class ServiceHosting: Part {
                 + [ledger.actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
             write: tables.state.isDurable ? { writer.write($0) } : nil)
+        host.mayRunAtOnce = configuration.mayRunAtOnce
         // Some services keep the tables.
         tables.state.mayDelay = { [weak host] in host?.mayDelayStore ?? false }
         if configuration.holdsJobs { host.stoppable?.holdJobs(true) }
