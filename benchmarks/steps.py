@@ -28,7 +28,7 @@ from .jobs import PATIENCE_SECONDS, cluster, cost, fill
 from .rows import Row
 
 SQLITE, POSTGRESQL = "DBOS on SQLite", "DBOS on PostgreSQL"
-PARTS = ("one", "many", "resume", "sleeping")
+PARTS = ("one", "standalone", "many", "resume", "sleeping")
 JOBS_AT_ONCE = 100
 #: DBOS keeps each sleeping workflow in its process, and takes long to start them.
 SLEEPING_WORKFLOWS = 2_000
@@ -84,6 +84,16 @@ def peer(database: contextlib.AbstractContextManager[str]) -> Iterator[Peer]:
         yield call
 
 
+@contextlib.contextmanager
+def embedded() -> Iterator[isthmus.Client]:
+    """Like DBOS, it runs with its program."""
+    with (
+        tempfile.TemporaryDirectory(prefix="isthmus-steps-") as folder,
+        isthmus.Client(state=f"{folder}/state", slots=2) as client,
+    ):
+        yield client
+
+
 def run(client: isthmus.Client, jobs: int, count: int, **options: Any) -> list[float]:
     started = [client.enqueue(step_work.chain, count, **options) for _ in range(jobs)]
     return [job.result(PATIENCE_SECONDS) for job in started]
@@ -96,13 +106,13 @@ def compare(what: str, unit: str, sides: dict[str, Callable[[], float]], turns: 
     return [Row(what, ours, unit, name, figure) for name, figure in zip(list(sides)[1:], theirs, strict=True)]
 
 
-def one(client: isthmus.Client, peers: dict[str, Peer], turns: int) -> list[Row]:
+def one(client: isthmus.Client, peers: dict[str, Peer], turns: int, what: str = "a step") -> list[Row]:
     def microseconds(run: Callable[[int, int], list[float]], count: int = 500) -> float:
         return 1e6 * run(1, count)[0] / count
 
     runs = {"": partial(run, client)} | {name: partial(call, "run") for name, call in peers.items()}
     sides: dict[str, Callable[[], float]] = {name: partial(microseconds, each) for name, each in runs.items()}
-    return compare("a step", "µs", sides, turns)
+    return compare(what, "µs", sides, turns)
 
 
 def many(client: isthmus.Client, peers: dict[str, Peer], turns: int) -> list[Row]:
@@ -160,12 +170,17 @@ def main() -> None:
     with peer(sqlite()) as on_sqlite, peer(postgresql()) as on_postgresql:
         peers = {SQLITE: on_sqlite, POSTGRESQL: on_postgresql}
         for part in sorted(given.only, key=PARTS.index):
-            with cluster() as (client, pid):
-                if part == "resume":
-                    rows = [row for n in given.resumed for row in resume(client, peers, given.turns, n)]
-                elif part == "sleeping":
+            if part == "sleeping":
+                with cluster() as (client, pid):
                     rows = sleeping(client, pid, peers, given.sleeping)
-                else:
+            elif part == "standalone":
+                with cluster() as (client, _):
+                    rows = one(client, peers, given.turns, "a step, with a separate scheduler and worker")
+            elif part == "resume":
+                with embedded() as client:
+                    rows = [row for n in given.resumed for row in resume(client, peers, given.turns, n)]
+            else:
+                with embedded() as client:
                     rows = (one if part == "one" else many)(client, peers, given.turns)
             for row in rows:
                 row.report()
