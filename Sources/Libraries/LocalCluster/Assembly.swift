@@ -148,6 +148,7 @@ package struct Assembly {
         configuration.takeMetrics = collector.take
         parts.apply(to: &configuration)
         configuration.isEmbedded = isEmbedded
+        configuration.mayRunAtOnce = isEmbedded
         if configuration.askedKeptBytesMax == nil {
             let memory = try StoreOptions.variable("ISTHMUS_SCHEDULER_MEMORY", StoreOptions.memorySize)
             configuration.askedKeptBytesMax = memory.map { Int(clamping: $0.bytes) }

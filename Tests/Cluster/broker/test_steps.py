@@ -212,6 +212,7 @@ def test_a_job_that_catches_exceptions_gives_up_its_process_and_keeps_its_limit(
     [
         (jobs.cleaning_up, "process"),
         (jobs.cleaning_up, "thread"),
+        (jobs.cleaning_up_in_generator, "process"),
         (jobs.cleaning_up_in_other_task, "asyncio"),
         (jobs.cleaning_up_after_gather, "process"),
         (jobs.cleaning_up_after_wait, "process"),
@@ -238,7 +239,10 @@ def test_mistaken_calls_say_what_to_write(client, caplog):
     assert client.enqueue(jobs.one, jobs.fetch, "url", 7, kwargs={"timeout": 60}).result(SECONDS) == 7
     assert "does not get it" not in caplog.text
     assert client.enqueue(jobs.one, jobs.fetch, "url", kwargs={"timeout": 60}).result(SECONDS) is None
-    assert "step() takes timeout as a task option, so fetch() does not get it" in caplog.text
+    assert "step() takes timeout as its own option, so fetch() does not get it" in caplog.text
+    for _ in range(2):
+        assert client.enqueue(jobs.fetch, "url", timeout=60).result(SECONDS) is None
+    assert caplog.text.count("enqueue() takes timeout as its own option, so fetch() does not get it") == 1
 
 
 def test_an_update_with_the_function_of_a_step_names_that_of_its_job(client, tmp_path, caplog):
@@ -321,6 +325,13 @@ def test_steps_take_the_options_of_tasks(client, tmp_path):
         one(jobs.one, abs, 1)
 
 
+@pytest.mark.parametrize("mode", ["process", "thread"])
+@pytest.mark.parametrize("what", ["step", "step_id"])
+def test_a_thread_that_may_be_of_another_job_is_refused(client, what, mode):
+    with pytest.raises(isthmus.ClusterError, match=rf"{what}\(\) was called by another thread"):
+        client.enqueue(jobs.from_other_thread, what, mode=mode).result(SECONDS)
+
+
 def test_only_a_job_has_steps(client):
     with pytest.raises(isthmus.ClusterError, match="only in a job"):
         jobs.one(abs, 1)
@@ -336,6 +347,20 @@ def test_steps_have_the_code_that_the_client_of_their_job_has_sent(shared, tmp_p
 
     with shared.client(py_modules=[tmp_path / "tariff.py"], env={"SHOP": "tea"}) as client:
         assert client.enqueue(jobs.one, rate, keep=1).result(SECONDS) == (7, "tea")
+
+
+def test_the_python_steps_of_a_swift_job_have_that_code_too(shared, tmp_path):
+    (tmp_path / "step_module.py").write_text("import os\ndef answer(): return os.environ['SHOP']\n")
+    with shared.client(py_modules=[tmp_path / "step_module.py"], env={"SHOP": "tea"}) as client:
+        job = client.enqueue(isthmus.swift("stepJob"), "module", str(tmp_path / "log"), keep=1)
+        assert job.result(SECONDS) == "tea"
+
+
+def test_a_swift_job_runs_with_a_warning_if_the_code_is_too_large(shared, tmp_path, caplog):
+    (tmp_path / "weights").write_bytes(os.urandom(9 << 20))
+    with shared.client(working_dir=tmp_path) as client:
+        assert client.enqueue(isthmus.swift("total"), [2, 3], keep=1).result(SECONDS) == 5
+    assert "the Python steps of Swift jobs will run without this client's files" in caplog.text
 
 
 def test_a_large_value_is_kept_and_passed_on(client, tmp_path):

@@ -156,6 +156,19 @@ def cleaning_up(folder):
         note(folder, "cleanup")
 
 
+def staged(folder):
+    try:
+        yield "batch"
+    finally:
+        note(folder, "cleanup")
+
+
+def cleaning_up_in_generator(folder):
+    _note_next_warning(folder)
+    for _, batch in enumerate(staged(folder)):
+        sleep(batch, DAY)
+
+
 async def cleaning_up_in_other_task(folder):
     async def other():
         with contextlib.ExitStack() as stack:
@@ -203,14 +216,21 @@ def poll(folder):
 def in_threads(folder):
     def later():
         tasks.wait_for_file(folder / "go")
-        return step("late", note, folder, "late", 1).result()
+        return noting.result()
 
+    noting = step("late", note, folder, "late", 1)
     # Inside `with`, the job would keep its process anyway.
     pool = ThreadPoolExecutor()
     late = pool.submit(later)
     threading.Timer(2.5, (folder / "waited").touch).start()
     sleep("long", DAY)
     return late.result()
+
+
+def from_other_thread(what):
+    calls = {"step": lambda: step("late", abs, 1), "step_id": lambda: isthmus.step_id("late")}
+    with ThreadPoolExecutor() as pool:
+        return pool.submit(calls[what]).result()
 
 
 def with_lock(folder):

@@ -7,6 +7,7 @@ import re
 import runpy
 import sys
 import textwrap
+import types
 
 place = runpy.run_path(sys.argv[1], run_name="isthmus.cleanup")["place"]
 
@@ -36,6 +37,12 @@ ASYNC_BLOCKS = [
 
 async def once():
     yield
+
+
+exec(compile("def staged(done):\n try:\n  yield\n finally:\n  done()", "job.py", "exec"))
+#: A module keeps this generator, so the end of a job does not close it.
+ENTERED = contextlib.contextmanager(globals()["staged"])(int)
+ENTERED.__enter__()
 
 
 class Awaitable:
@@ -90,4 +97,8 @@ for blocks in itertools.product(BLOCKS, repeat=2):
         check("def", nested(nested(*blocks), call), in_thread)
 for blocks in itertools.product(BLOCKS + ASYNC_BLOCKS, repeat=2):
     check("async def", nested(nested(*blocks), "await asyncio.Event().wait()"), in_other_task)
+for block in "for _ in enumerate(staged(ran)):\n $", "rows = staged(ran)\nnext(rows)\n$":
+    # The `with` of the caller would be found first, unless it is that of an executor.
+    executor = {"__name__": "isthmus_bridge.executors.test", "contextlib": contextlib, "asyncio": asyncio}
+    check("def", nested(block, "wait()"), types.FunctionType(in_thread.__code__, executor))
 print("all agree")

@@ -93,6 +93,7 @@ final class ClientSession: Sendable {
     let logger: Logger
     let initializerWarning: InitializerWarning
     let hasWarnedOfRetries = Atomic(false)
+    let hasWarnedOfSteps = Atomic(false)
 
     init(_ settings: ClientSettings, _ forwarder: OutputForwarder, isLocal: Bool) throws(IsthmusError) {
         isDetached = settings.purpose == .detached

@@ -52,6 +52,14 @@ extension ClientSession {
         else { return }
         logger.warning("\(warning)")
     }
+
+    func warnOfStepsWithoutCode() {
+        guard !hasWarnedOfSteps.exchange(true, ordering: .relaxed) else { return }
+        let warning =
+            "the Python steps of Swift jobs will run without this client's files and environment, because a "
+            + "job keeps at most \(Limits.serviceValueBytesMax >> 20) MiB: install the code on the workers"
+        logger.warning("\(warning)")
+    }
 }
 
 /// The functions and options that the scheduler knows of a session.

@@ -1,5 +1,6 @@
 import Foundation
 import Isthmus
+import Logging
 import TestSupport
 import TestTraits
 import Testing
@@ -152,6 +153,21 @@ private struct Story {
         let story = try await Story("module", on: client)
         await client.close()
         #expect(try await StepCluster.client.job(story.job.id).result(as: String.self) == "tea")
+    }
+
+    @Test func `A Swift job runs with a warning if the modules are too large`() async throws {
+        let folder = NSTemporaryDirectory() + "/" + uniqueName()
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let noise = Data((0..<(9 << 20)).map { _ in UInt8.random(in: 0 ... .max) })
+        let module = folder + "/weights.py"
+        try noise.write(to: URL(filePath: module))
+        let log = LogRecorder()
+        let client = try await Client(
+            connecting: StepCluster.client.address, pythonModules: [module], logger: log.logger)
+        #expect(try await client.enqueue(.swift("total"), [2, 3]).result(as: Double.self) == 5)
+        await client.close()
+        #expect(log.all.contains { $0.hasPrefix("the Python steps of Swift jobs will run without") })
     }
 
     @Test func `Only a job has steps`() async throws {

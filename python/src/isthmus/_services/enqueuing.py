@@ -18,7 +18,7 @@ from . import jobs
 from .enqueued import EPOCH, Job
 from .handle import calls_of, check_integer, check_name, microseconds
 from .job_calls import SERVICE, request
-from .job_definitions import checked_options, definition_of
+from .job_definitions import checked_options, definition_of, warn_once, withheld_parameters
 from .steps import Steps
 
 #: The scheduler's `rateCountMax`.
@@ -118,11 +118,14 @@ def enqueue(
     options = checked_options(function, task_options)
     about, payloads = jobs.describe(calls.engine, "enqueue", function, task_options, call, with_code=False)
     jobs.warn_of_initializer(client, "enqueue", about)
+    taken = [*task_options, *(rule.removesuffix("_us") for rule in rules)]
+    for warning in withheld_parameters("enqueue", function, call, taken):
+        warn_once(calls.engine, warning)
     defined, (codec, data) = records.decode_payloads(payloads)
     if hooks and about["kind"] != wire.KIND_COMMAND:
         data = with_context(codec, data, options.name)
     definition, arguments = records.payload(*defined), records.payload(codec, data)
-    has_code = about["kind"] == wire.KIND_PYTHON or bool(options.drives)
+    has_code = about["kind"] != wire.KIND_COMMAND or bool(options.drives)
     name, define = definition_of(calls, function, about, definition, options if has_code else None)
     own = os.urandom(16).hex()
     while (found := (yield from request(calls, "enqueue", own, arguments, definition=name, **rules))) is None:

@@ -5,8 +5,11 @@ It is named by its digest, and sent only if the scheduler does not have it.
 
 from __future__ import annotations
 
+import inspect
+import logging
 import sys
-from collections.abc import Callable, Mapping
+import weakref
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from hashlib import blake2b
 from typing import Any, Final
@@ -28,6 +31,7 @@ from .steps import Steps
 
 #: The name of a definition has a digest, the module, and at most 255 bytes.
 _MODULE_BYTES_MAX: Final = 200
+_warnings: Final[weakref.WeakKeyDictionary[Engine, set[str]]] = weakref.WeakKeyDictionary()
 
 
 def update(
@@ -37,8 +41,7 @@ def update(
     calls, options = calls_of(client, SERVICE), checked_options(function, {})
     about, definition = jobs.describe(calls.engine, "update", function, {}, with_code=False)
     # A command may be a driver, which needs the code too.
-    has_code = about["kind"] != wire.KIND_SWIFT
-    code, define = definition_of(calls, function, about, definition, options if has_code else None)
+    code, define = definition_of(calls, function, about, definition, options)
     return (yield from change(client, "update", job_id, {**selection, "definition": code}, define))
 
 
@@ -46,7 +49,12 @@ def definition_of(
     calls: Calls, function: object, about: dict[str, object], payload: bytes, with_code: TaskOptions | None
 ) -> tuple[str, Callable[[], Steps[object]]]:
     """The name of a definition, and a function that sends it."""
-    code, code_digest = (b"", b"") if with_code is None else _code(calls.engine, with_code, len(payload))
+    if with_code is None:
+        code, code_digest = b"", b""
+    elif about["kind"] == wire.KIND_SWIFT and not with_code.drives:
+        code, code_digest = _code_of_steps(calls.engine, with_code, len(payload))
+    else:
+        code, code_digest = _code(calls.engine, with_code, len(payload))
     # The definition runs with the Python of the client that has sent it.
     name = blake2b(packed(about) + code_digest + bytes(sys.version_info[:2]), digest_size=16).hexdigest()
     if module := module_of(function):
@@ -88,6 +96,49 @@ def checked_options(function: object, given: dict[str, Any]) -> TaskOptions:
     if options.deadline is not None:
         raise TypeError("enqueue() does not take the option deadline, since a job may wait: use timeout")
     return options
+
+
+def withheld_parameters(
+    asked: str,
+    function: Callable[..., Any],
+    call: tuple[tuple[Any, ...], dict[str, Any]],
+    options: Collection[str],
+) -> list[str]:
+    """A warning for each of the `options` that is also a parameter which the call leaves open."""
+    # `inspect.signature` is too slow for each step.
+    code = getattr(inspect.unwrap(function), "__code__", None) if options else None
+    if code is None:
+        return []
+    first = min(len(call[0]) + inspect.ismethod(function), code.co_argcount)
+    return [
+        f"{asked}() takes {name} as its own option, so {code.co_name}() does not get it. To set the "
+        f"parameter, which also ends this warning, write kwargs={{{name!r}: ...}}"
+        for name in code.co_varnames[first : code.co_argcount + code.co_kwonlyargcount]
+        if name in options and name not in call[1]
+    ]
+
+
+def warn_once(engine: Engine, text: str) -> None:
+    """Log a warning, unless this client has logged it before."""
+    logged = _warnings.setdefault(engine, set())
+    if text not in logged:
+        logged.add(text)
+        logging.getLogger("isthmus").warning("%s", text)
+
+
+def _code_of_steps(engine: Engine, options: TaskOptions, taken: int) -> tuple[bytes, bytes]:
+    """The Python steps of a Swift job need the code. A job without any must not be refused for it."""
+    if options.has_engine:
+        return b"", b""
+    try:
+        return _code(engine, options, taken)
+    except LimitExceeded:
+        warn_once(
+            engine,
+            "the Python steps of Swift jobs will run without this client's files and env, because a job "
+            f"keeps at most {limits.MESSAGE_BYTES_MAX >> 20} MiB: install the code on the workers",
+        )
+        return b"", b""
 
 
 def _code(engine: Engine, options: TaskOptions, taken: int) -> tuple[bytes, bytes]:

@@ -28,9 +28,10 @@ struct SharedDefinition {
         let isNative = (options.placement.backend ?? "native") == "native"
         let room = Limits.serviceValueBytesMax - values.byteCount
         // The Python steps of a Swift job need the code. A job without any must not be refused for it.
-        if needsCode || function.kind == .swift && isNative, let code = try session.shipment.forEnqueued(),
-            needsCode || code.bytes.count <= room
-        {
+        let code = needsCode || function.kind == .swift && isNative ? try session.shipment.forEnqueued() : nil
+        if let code, !needsCode, code.bytes.count > room {
+            session.warnOfStepsWithoutCode()
+        } else if let code {
             guard !session.shipment.hasCode || isNative else {
                 throw .invalidOptions(
                     "enqueue cannot bring files or packages to the engine of the option backend")

@@ -12,6 +12,7 @@ from ..._base.durations import checked_seconds
 from ...errors import ClusterError
 from ..handle import check_name, microseconds
 from ..job_calls import request
+from ..job_definitions import withheld_parameters
 from ..steps import Steps, run, run_async
 from . import attempt
 
@@ -41,11 +42,11 @@ class Step(Generic[T]):
         catch. Whatever the job does afterwards, it gets no further step, and its result is ignored.
 
         So that no cleanup runs early, a job keeps its process while it waits inside `with`, or a `try` with
-        `finally` or with a handler of more than `Exception`, or by `asyncio.wait` or `return_exceptions`.
-        It warns if that takes over a minute. Finalizers do not count, such as that of a paused generator, or
-        of a `TemporaryDirectory` without `with`. A job also keeps its process if it has `idempotent=False`,
-        and while it holds a lock of the cluster, has an unfinished nested task or a busy thread, or its event
-        loop waits for a timer or a socket.
+        `finally` or with a handler of more than `Exception`, or by `asyncio.wait` or `return_exceptions`,
+        and while it loops over a generator that is inside such code. It warns if that takes over a minute.
+        A job also keeps its process if it has `idempotent=False`, and while it holds a lock of the cluster,
+        has an unfinished nested task or a busy thread, or its event loop waits for a timer or a socket.
+        Otherwise its objects are freed, as at the end of any function.
 
         There is no timeout, because it could end otherwise in each attempt. Give the step a `timeout`.
         """
@@ -106,7 +107,8 @@ def step(
     """Start `fn(*args, **kwargs)` as a step of the running job, and return without waiting for it.
 
     When the job runs again, a step that has ended gives its recorded value or error, and one that still runs
-    is joined. A job that returns waits for its steps, and fails if it has not read the error of one.
+    is joined. A job that returns waits for its steps, and fails if it has not read the error of one. Only the
+    job's own thread starts steps, but any thread may wait for them.
 
     Args:
         name: unique in the job, with at most 255 bytes. A job with a name twice fails with `StepMismatch`,
@@ -123,23 +125,9 @@ def step(
     job = attempt.running("step")
     call = _with_values(args, set()), _with_values(dict(kwargs or {}), set())
     made = job.requests.make(fn, *call, {**task_options})
-    if task_options:
-        _warn_of_parameters(job, fn, len(args), task_options.keys() - call[1].keys())
+    for warning in withheld_parameters("step", fn, call, task_options):
+        job.warn(warning)
     return Step(job, job.start(name, made))
-
-
-def _warn_of_parameters(job: attempt.JobAttempt, fn: Callable[..., Any], count: int, names: set[str]) -> None:
-    """Warn of the options among `names` that are also parameters which `count` arguments leave open."""
-    # `inspect.signature` is too slow for each step.
-    code = getattr(inspect.unwrap(fn), "__code__", None)
-    if code is None:
-        return
-    first = min(count + inspect.ismethod(fn), code.co_argcount)
-    for name in names.intersection(code.co_varnames[first : code.co_argcount + code.co_kwonlyargcount]):
-        job.warn(
-            f"step() takes {name} as a task option, so {code.co_name}() does not get it. To set the "
-            f"parameter, which also ends this warning, write kwargs={{{name!r}: ...}}"
-        )
 
 
 def _with_values(value: Any, around: set[int]) -> Any:

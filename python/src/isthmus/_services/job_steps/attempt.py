@@ -60,6 +60,12 @@ def running(what: str) -> JobAttempt:
     if attempt is None:
         require_native(f"{what}()")
         raise ClusterError(f"{what}() works only in a job: start its function with client.enqueue")
+    # An earlier task of this process may have left the thread behind, and it would act for this job.
+    if guests.running() is None and threading.current_thread() is not threading.main_thread():
+        raise ClusterError(
+            f"{what}() was called by another thread than that of the job or step. Call it there, and pass "
+            "what it returns to this thread"
+        )
     found = _running.get(attempt)
     if found is None:
         with _opening:

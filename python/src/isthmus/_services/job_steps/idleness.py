@@ -1,8 +1,7 @@
 """Says whether anything but the end of a step could let a job go on.
 
 A job gives up its process only if nothing could. Otherwise its other work would stand still for as long as it
-waits, a timeout around the wait would never end, and a thread that it leaves behind could start a step in the
-next job of the process.
+waits, and a timeout around the wait would never end.
 """
 
 from __future__ import annotations
