@@ -68,8 +68,6 @@ private final class MeteredStore: CommitStore {
     var storedBytes: Int? { store.storedBytes }
     var isLeasedToOther: Bool { store.isLeasedToOther }
 
-    func hurry() { store.hurry() }
-
     func replace(with snapshot: [[UInt8]]) { store.replace(with: snapshot) }
     func note(_ audience: Audience) { store.note(audience) }
     func close() { store.close() }
@@ -77,11 +75,6 @@ private final class MeteredStore: CommitStore {
     func append(_ commit: [UInt8]) {
         meter.readings.withLock { $0.pending.append(MonotonicClock.now) }
         store.append(commit)
-    }
-
-    func appendLater(_ commit: [UInt8]) -> Bool {
-        meter.readings.withLock { $0.pending.append(MonotonicClock.now) }
-        return store.appendLater(commit)
     }
 
     func next(now: Instant) -> StateEvent? {

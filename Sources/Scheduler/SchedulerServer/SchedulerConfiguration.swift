@@ -21,7 +21,7 @@ package struct SchedulerConfiguration: Sendable {
     /// Whether the cluster ends with the program that has started it. The next one has another address, so
     /// no client returns to it, and a session is stored only if its tasks are meant to outlive its client.
     package var isEmbedded = false
-    /// See `ServiceHost.mayRunAtOnce`.
+    /// See `ServiceHost.mayRunAtOnce`. `StateLog` then also delays the entries for which nothing waits.
     package var mayRunAtOnce = false
     /// Whether no job starts before `SchedulerControl.releaseJobs`.
     package var holdsJobs = false

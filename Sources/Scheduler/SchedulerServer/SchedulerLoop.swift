@@ -148,7 +148,7 @@ package struct SchedulerLoop: ~Copyable {
         shutdown.proceedWithStop()
         acceptor.flush(now: now)
         recovery.recordKeys()
-        if hosting.isInUse { hosting.tendDelayedCommits() }
+        if hosting.isInUse { hosting.tendDelayedEntries() }
         telemetry.observe()
     }
 
@@ -213,6 +213,8 @@ package struct SchedulerLoop: ~Copyable {
     package func drain(worker: SessionID) { _ = desk.inspector.drain(worker) }
 
     package func snapshot() -> [[UInt8]] { recovery.snapshotCommits() }
+
+    package var hasDelayedEntries: Bool { tables.state.isDelayed }
 
     /// The number of tasks whose payloads are kept.
     package var tasksKept: Int { tables.tasks.count }

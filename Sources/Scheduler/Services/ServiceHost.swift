@@ -13,6 +13,8 @@ package enum ServiceEffect {
     case reply(ServiceReply, to: Caller)
     /// Submit this task, unless it exists. In any case, `taskEnded` must follow.
     case run(Job, TaskID, arguments: EncodedValue)
+    /// The same in a session that is not stored, so that its outcome does not wait for the store either.
+    case runUnstored(Job, TaskID, arguments: EncodedValue)
     /// An earlier leader has made this task for a follower. `taskEnded` or `taskIsMissing` must follow.
     case follow(TaskID)
     /// The session gets only this part of a share of the slots.
@@ -62,10 +64,6 @@ package final class ServiceHost {
     private var effects: Deque<(after: UInt64, effect: ServiceEffect)> = []
     /// Those that do not wait for the store.
     private var promptEffects: Deque<ServiceEffect> = []
-    private var promptTasks: Set<TaskID> = []
-    /// Whether what this turn stores may wait a moment for the next commit, unless an effect waits for it.
-    /// Otherwise the end of a short step would find the disk busy with its start, or with the step before.
-    package var mayDelayStore = false
     /// See `Recalls.swift`.
     var recalled: Set<TaskID> = []
     var held: [HeldReplies] = []
@@ -189,11 +187,10 @@ package final class ServiceHost {
         hold(.run(job, task, arguments: arguments))
     }
 
-    /// The same without waiting for the store, so the next leader may not know of the task. Its session must
+    /// The same without waiting for the store, so the next leader does not know of the task. Its session must
     /// not get tasks in the other way, and no leader may use the id of that session again.
     package func runAtOnce(_ job: Job, as task: TaskID, arguments: EncodedValue) {
-        promptEffects.append(.run(job, task, arguments: arguments))
-        promptTasks.insert(task)
+        promptEffects.append(.runUnstored(job, task, arguments: arguments))
     }
 
     /// Sends a message to the part of a service in a worker. It is lost if the session of the worker ends.
@@ -246,6 +243,9 @@ package final class ServiceHost {
         effects.append((written, effect))
     }
 
+    /// For an effect that depends on no entry, but must not overtake earlier effects.
+    func holdInOrder(_ effect: ServiceEffect) { effects.append((effects.last?.after ?? 0, effect)) }
+
     package var hasEffects: Bool {
         !promptEffects.isEmpty || effects.first.map { $0.after <= stored } ?? false
     }
@@ -258,7 +258,6 @@ package final class ServiceHost {
         while hasEffects {
             let effect = effects.removeFirst().effect
             if case .reply(_, let caller) = effect, !caller.isConnected { continue }
-            if case .release(let task) = effect, promptTasks.remove(task) != nil { mayDelayStore = true }
             return effect
         }
         return nil

@@ -113,7 +113,7 @@ extension ServiceHost {
     package func cancel(task: TaskID, _ scope: CancelScope) { hold(.cancel(task, scope)) }
 
     package func splitShare(of session: SessionID, among count: Int) {
-        hold(.splitShare(session, among: count))
+        holdInOrder(.splitShare(session, among: count))
     }
 
     /// Closes a session that has no tasks, and is in no `JobTable`.

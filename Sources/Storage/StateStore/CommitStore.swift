@@ -50,11 +50,6 @@ package protocol CommitStore: AnyObject {
     /// seen them: if the lead has ended meanwhile, the commit is dropped.
     func append(_ commit: [UInt8])
 
-    /// Like `append`, for a commit for which nothing waits. Returns whether the store may leave it until the
-    /// next `append` or `hurry`, so that both share one write to the disk.
-    func appendLater(_ commit: [UInt8]) -> Bool
-    func hurry()
-
     /// Whether the state has grown so much since the last snapshot that a new one is worth its cost. False
     /// while one is being stored.
     var wantsSnapshot: Bool { get }
@@ -82,10 +77,4 @@ extension CommitStore {
     package var isLeasedToOther: Bool { false }
 
     package func note(_ audience: Audience) {}
-    package func hurry() {}
-
-    package func appendLater(_ commit: [UInt8]) -> Bool {
-        append(commit)
-        return false
-    }
 }

@@ -37,7 +37,7 @@ extension SchedulerNode {
                 world.complain("a standby \(difference.what)", difference.task)
             }
             guard let lease, lease.isSettled, lease.epoch == world.redis.epoch, term.loop.isLeader,
-                store == nil
+                store == nil, !term.loop.hasDelayedEntries
             else { return }
             world.count(failover: .replayCompared)
             let difference = StoredEntry.difference(live: term.loop.snapshot(), replayed: replayed) {

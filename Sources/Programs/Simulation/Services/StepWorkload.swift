@@ -114,11 +114,14 @@ final class StepWorkload: ServiceWorkload {
         world.count(service: .stepRan)
         step.starts += 1
         let isStored = step.tasks.contains(task)
-        let mayBeEarly = step.isIdempotent && world.setting.scheduler.mayRunAtOnce
-        world.expect(mayBeEarly || isStored, "the step \(label) starts before its task is stored")
+        world.expect(runsAtOnce(step) || isStored, "the step \(label) starts before its task is stored")
         world.expect(step.isIdempotent || step.starts == 1, "a step that is not idempotent starts twice")
         step.failures -= 1
         return step.failures < 0
+    }
+
+    private func runsAtOnce(_ step: Step) -> Bool {
+        step.isIdempotent && world.setting.scheduler.mayRunAtOnce
     }
 
     func plays(_ run: Run, argument: UInt64) -> Bool {
@@ -236,7 +239,9 @@ final class StepWorkload: ServiceWorkload {
         guard state == "succeeded" else { return }
         // Only one leader has one clock.
         let isOver = change.numbers[0] >= step.due || world.redis.epoch != 1
-        world.expect(step.sleep == nil ? hasValue : isOver, "the step \(step.label) succeeds too early")
+        // The store has only the end of such a step, and not the outcome of its task.
+        let hasRun = hasValue || runsAtOnce(step) && step.failures < 0
+        world.expect(step.sleep == nil ? hasRun : isOver, "the step \(step.label) succeeds too early")
     }
 
     private func stored(_ change: Change, of pipeline: Pipeline) {

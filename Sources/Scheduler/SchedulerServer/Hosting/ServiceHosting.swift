@@ -40,25 +40,26 @@ final class ServiceHosting: Part {
         self.ledger = ledger
         equalCalls = EqualCalls(tables)
         ledger.actors.service.liveOutput = { inspector.output(of: $0)?.pieces ?? [] }
-        let (configuration, writer) = (tables.configuration, tables.state.writer)
+        let configuration = tables.configuration
+        let state = tables.state
         executors = ExecutorService(inspector: inspector)
         let (nodes, checks) = (NodeService(inspector: inspector), CheckService(inspector: inspector))
         host = ServiceHost(
             configuration.services()
                 + [ledger.actors.service, executors, nodes, checks, PackageService(), DebugService(tables)],
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
-            write: tables.state.isDurable ? { writer.write($0) } : nil)
+            write: state.isDurable ? { state.write($0) } : nil)
         host.mayRunAtOnce = configuration.mayRunAtOnce
         // Some services keep the tables.
-        tables.state.mayDelay = { [weak host] in host?.mayDelayStore ?? false }
+        if configuration.mayRunAtOnce { state.mayDelay = { [weak self] in self?.mayDelayStore ?? false } }
         if configuration.holdsJobs { host.stoppable?.holdJobs(true) }
     }
 
     var isInUse: Bool { wasCalled || ledger.actors.isInUse }
 
-    /// Tells the host which entries are stored. Call it when all that were written are in commits.
+    /// Tells the host which entries are stored. Call it when the state log has made its commits.
     func follow() {
-        if host.written > committed {
+        if hasNewCommits {
             committed = host.written
             unconfirmed.append((state.commits, committed))
         }
@@ -68,18 +69,17 @@ final class ServiceHosting: Part {
         }
     }
 
+    private var hasNewCommits: Bool { host.written > committed && !state.isDelayed }
+    private var mayDelayStore: Bool { !host.awaitsStore && now < commitsDue }
+
     /// Call it at the end of a turn.
-    func tendDelayedCommits() {
-        host.mayDelayStore = false
+    func tendDelayedEntries() {
         commitsDue = state.isDelayed ? min(commitsDue, now + Limits.commitDelayMax) : .distantFuture
-        guard state.isDelayed, host.awaitsStore || now >= commitsDue else { return }
-        state.hurry()
-        commitsDue = .distantFuture
     }
 
     /// Whether `follow` would change something.
     private func isBehind() -> Bool {
-        host.written > committed || unconfirmed.first?.commits ?? .max <= state.confirmedCommits
+        hasNewCommits || unconfirmed.first?.commits ?? .max <= state.confirmedCommits
     }
 
     /// The host, ready for the input of this turn.
@@ -167,6 +167,7 @@ final class ServiceHosting: Part {
 
     var servicesDue: Instant {
         if host.hasEffects || isBehind() || core.hasArrivalsAtGates { return .origin }
+        if state.isDelayed, host.awaitsStore { return .origin }
         let wakeUp = host.wakeUp
         let due = min(
             attemptsDue, commitsDue, lines.due, ledger.actors.watchesDue, leases.last?.end ?? .distantFuture)

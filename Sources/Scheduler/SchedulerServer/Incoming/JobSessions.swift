@@ -78,8 +78,8 @@ final class JobSessions: Part {
         self.clientRecords = clientRecords
     }
 
-    private func run(_ job: Job, as id: TaskID, arguments: EncodedValue) {
-        let client = session(id.session, of: job)
+    private func run(_ job: Job, as id: TaskID, arguments: EncodedValue, isStored: Bool = true) {
+        let client = session(id.session, of: job, isDurable: isStored && state.isDurable)
         let sequence = id.sequence
         if let task = core.task(id) { return reportIfEnded(task) }
         let watermark = core.snapshot(of: client.handle)?.watermark ?? 0
@@ -133,7 +133,7 @@ final class JobSessions: Part {
         }
     }
 
-    private func session(_ id: SessionID, of job: Job) -> ClientPeer {
+    private func session(_ id: SessionID, of job: Job, isDurable: Bool) -> ClientPeer {
         if let client = client(id) { return client }
         let versions = [("python", job.python), ("cloudpickle", job.cloudpickle)].filter { !$0.1.isEmpty }
         let hello = Hello(
@@ -141,7 +141,7 @@ final class JobSessions: Part {
             fields: ([("name", job.title)] + versions).map { Field($0, .string($1)) },
             keyName: ClientPeer.keyNameOfJobs)
         let handle = tables.openSession(id)
-        let client = ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: state.isDurable, now: now)
+        let client = ClientPeer(hello, handle, nil, OutgoingLink(), isDurable: isDurable, now: now)
         if let rule = client.ruleOfJobs { absorb(rule) }
         observer?.accepted(id, client.link)
         peers.insert(client)
@@ -216,6 +216,8 @@ final class JobSessions: Part {
         case .reply(let reply, let caller):
             hosting.reply(reply, to: caller)
         case .run(let job, let task, let arguments): run(job, as: task, arguments: arguments)
+        case .runUnstored(let job, let task, let arguments):
+            run(job, as: task, arguments: arguments, isStored: false)
         case .follow(let id):
             if let task = core.task(id) { reportIfEnded(task) } else { hosting.services.taskIsMissing(id) }
         case .splitShare(let id, let count):

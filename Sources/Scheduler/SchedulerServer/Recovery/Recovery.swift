@@ -159,7 +159,7 @@ final class Recovery: Part {
         while true {
             runner.runActions()
             if !peers.directory.changedCounts.isEmpty { runner.recorder.recordDroppedCounts() }
-            if state.commit() { takeStateEvents() }
+            if state.commit(unlessDelayed: true) { takeStateEvents() }
             guard !leadership.isRetired, let number = state.takeRecorded() else { return }
             absorb(.recorded(upTo: number))
         }

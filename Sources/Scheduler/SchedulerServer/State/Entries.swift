@@ -81,6 +81,8 @@ final class CommitWriter {
     static let headerBytes = 8
 
     var bytes = ByteWriter()
+    /// The number of entries since the last `takeCommits`.
+    private(set) var entries = 0
     private var attachments: [MessagePart] = []
     private var attachedBytes = 0
     private var commits: [[UInt8]] = []
@@ -99,6 +101,7 @@ final class CommitWriter {
             bytes.uint32(Self.version)
             bytes.uint32(0)
         }
+        entries += 1
         bytes.uint8(kind.rawValue)
         bytes.uint16(0)
         bytes.uint32(0)
@@ -147,6 +150,7 @@ final class CommitWriter {
     /// All that was written since the last call.
     func takeCommits() -> [[UInt8]] {
         closeCommit()
+        entries = 0
         defer { commits = [] }
         return commits
     }

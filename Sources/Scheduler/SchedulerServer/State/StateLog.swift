@@ -1,7 +1,11 @@
 // The way of facts to the store. The core numbers its facts, and the store counts commits. The entries of a
 // turn become one commit, or several if they are large. When the store confirms it, all facts up to the last
 // one of that turn are recorded, including those of sessions without durability, which have no entries.
+//
+// Entries of services for which nothing waits may stay with the writer for a later turn. No fact waits for
+// them, so a short step needs only one write to the disk, at its end.
 
+import Services
 import StateStore
 import TaskModel
 
@@ -33,9 +37,10 @@ final class StateLog {
     /// For the commits that are not confirmed: their count since the start, and their last fact.
     private var unconfirmed: [(commits: UInt64, upTo: UInt64)] = []
 
-    /// Whether a commit may wait for the next one, and whether one does. See `ServiceHost.mayDelayStore`.
+    /// Whether entries of services may stay with the writer, whether some do, and how many it has.
     var mayDelay: () -> Bool = { false }
     private(set) var isDelayed = false
+    private var serviceEntries = 0
 
     /// Stands for the facts of a turn if the store keeps nothing.
     private let placeholder: [UInt8] = [0]
@@ -46,15 +51,24 @@ final class StateLog {
         isDurable = store.durability != .none
     }
 
+    func write(_ entry: ServiceEntry) {
+        writer.write(entry)
+        serviceEntries += 1
+    }
+
     /// Passes what was written to the store. Returns false if there was nothing new.
-    @discardableResult func commit() -> Bool {
+    @discardableResult func commit(unlessDelayed: Bool = false) -> Bool {
         let before = commits
         if isDurable {
             for token in leftWorkers where !workers.contains(token) {
                 writer.write(.workerLeft, .scheduler, token)
             }
             leftWorkers.removeAll(keepingCapacity: true)
-            for commit in writer.takeCommits() { append(commit) }
+            isDelayed = unlessDelayed && serviceEntries > 0 && serviceEntries == writer.entries && mayDelay()
+            if !isDelayed {
+                serviceEntries = 0
+                for commit in writer.takeCommits() { append(commit) }
+            }
         } else if lastNumber > committedUpTo {
             append(placeholder)
         }
@@ -96,14 +110,8 @@ final class StateLog {
         leftWorkers.append(token)
     }
 
-    func hurry() {
-        isDelayed = false
-        store.hurry()
-    }
-
     private func append(_ commit: [UInt8]) {
-        isDelayed = mayDelay()
-        if isDelayed { isDelayed = store.appendLater(commit) } else { store.append(commit) }
+        store.append(commit)
         commits += 1
     }
 }

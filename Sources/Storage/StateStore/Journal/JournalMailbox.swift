@@ -51,13 +51,6 @@ final class JournalMailbox: Sendable {
         if wakes { requestsReady.signal() }
     }
 
-    /// The thread takes the request when it is awake for another reason.
-    func leave(_ request: Request) { contents.withLock { $0.requests.append(request) } }
-
-    func wakeThread() {
-        if contents.withLock({ exchange(&$0.isThreadAsleep, with: false) }) { requestsReady.signal() }
-    }
-
     /// `eventsReady` stays readable until this has returned nothing.
     func takeEvents() -> [StateEvent] {
         let (events, wakes) = contents.withLock { contents in

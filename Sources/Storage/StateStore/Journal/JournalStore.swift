@@ -51,13 +51,6 @@ package final class JournalStore: CommitStore {
 
     package func append(_ commit: [UInt8]) { mailbox.send(.append(commit)) }
 
-    package func appendLater(_ commit: [UInt8]) -> Bool {
-        mailbox.leave(.append(commit))
-        return true
-    }
-
-    package func hurry() { mailbox.wakeThread() }
-
     package func replace(with snapshot: [[UInt8]]) { mailbox.send(.replace(snapshot)) }
 
     package func close() {

@@ -20,6 +20,8 @@ final class HostRig {
     private(set) var closedJobs: [SessionID] = []
     private(set) var cancelled: Set<TaskID> = []
     private(set) var warnings: [String] = []
+    /// The turns in which an effect has had to wait for the store.
+    private(set) var waitsForStore = 0
     private let bytesMax: Int
 
     init(now: Microseconds, bytesMax: Int = 1 << 30) {
@@ -125,12 +127,13 @@ final class HostRig {
 
     @discardableResult private func turn() -> [TaskID] {
         host.decide()
+        if host.awaitsStore { waitsForStore += 1 }
         host.stored = host.written
         var asked: [TaskID] = []
         while let effect = host.nextEffect() {
             switch effect {
             case .reply(let reply, _): replies[reply.request] = reply
-            case .run(_, let task, let values):
+            case .run(_, let task, let values), .runUnstored(_, let task, let values):
                 asked.append(task)
                 arguments.append(values.bytes)
                 attempts[task] = (host.follower(of: task)?.past(of: task)?.attempts ?? 0) + 1

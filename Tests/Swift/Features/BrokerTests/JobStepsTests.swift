@@ -47,6 +47,16 @@ extension HostRig {
         #expect(rig.host.bytes == 0 && rig.lasting.isEmpty && rig.host.wakeUp == .max)
     }
 
+    @Test(arguments: [false, true]) func aStepWaitsForTheStoreIfItsWorkerMayOutliveTheLeader(mayOutlive: Bool)
+        throws
+    {
+        rig.host.mayRunAtOnce = !mayOutlive
+        try rig.enqueue("a")
+        let before = rig.waitsForStore
+        try rig.step("charge", in: rig.unfinished[0])
+        #expect(rig.unfinished.count == 2 && rig.waitsForStore - before == (mayOutlive ? 1 : 0))
+    }
+
     @Test(arguments: [false, true]) func aSuspendedJobKeepsItsPlaceAndIgnoresItsOutcome(fromSnapshot: Bool)
         throws
     {

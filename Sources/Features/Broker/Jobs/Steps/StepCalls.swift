@@ -130,7 +130,6 @@ extension Jobs {
             && asked.offset == 0 && call.valueBytes <= Limits.waitingStepBytesMax
         guard waits else { return answer(call, about: step, host) }
         keep(call, for: name, among: steps)
-        host.mayDelayStore = true
     }
 
     /// Adds nothing if the beginning of its arguments is missing.
