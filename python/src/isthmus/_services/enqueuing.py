@@ -23,6 +23,8 @@ from .steps import Steps
 
 #: The scheduler's `rateCountMax`.
 _RATE_COUNT_MAX: Final = 1_000_000
+#: The options of `enqueue` that have other names in the protocol.
+_OPTIONS_OF_RULES: Final = {"delay_us": "delay", "keep_us": "keep"}
 
 
 @dataclass(frozen=True)
@@ -118,7 +120,7 @@ def enqueue(
     options = checked_options(function, task_options)
     about, payloads = jobs.describe(calls.engine, "enqueue", function, task_options, call, with_code=False)
     jobs.warn_of_initializer(client, "enqueue", about)
-    taken = [*task_options, *(rule.removesuffix("_us") for rule in rules)]
+    taken = [*task_options, *(_OPTIONS_OF_RULES.get(rule, rule) for rule in rules)]
     for warning in withheld_parameters("enqueue", function, call, taken):
         warn_once(calls.engine, warning)
     defined, (codec, data) = records.decode_payloads(payloads)
