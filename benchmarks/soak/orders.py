@@ -27,7 +27,7 @@ import isthmus
 CUSTOMERS = 8
 KEPT_SECONDS = 86_400
 #: Executors are killed so often that a task could be taken for the cause.
-PATIENT: dict[str, Any] = {"retries": 1_000, "backoff": 0.01, "backoff_max": 0.01}
+PATIENT: dict[str, Any] = {"retries": 1_000, "retry_on": Exception, "backoff": 0.01, "backoff_max": 0.01}
 
 
 def note(log: str, *words: object) -> None:

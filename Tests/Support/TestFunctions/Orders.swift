@@ -10,7 +10,7 @@ private func note(_ line: String, in log: String) throws {
 }
 
 private let patient = TaskOptions(
-    retries: .init(1_000, backoff: .milliseconds(10), maxBackoff: .milliseconds(10)))
+    retries: .init(1_000, backoff: .milliseconds(10), maxBackoff: .milliseconds(10), only: ["Exception"]))
 
 private func startSteps(_ log: String, _ number: Int, _ stage: String) async throws -> [Step<String>] {
     let functions: KeyValuePairs<String, TaskFunction> = [
