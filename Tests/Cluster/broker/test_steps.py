@@ -213,6 +213,10 @@ def test_a_job_that_catches_exceptions_gives_up_its_process_and_keeps_its_limit(
         (jobs.cleaning_up, "process"),
         (jobs.cleaning_up, "thread"),
         (jobs.cleaning_up_in_generator, "process"),
+        (jobs.cleaning_up_in_finalizer, "process"),
+        (jobs.cleaning_up_in_finalizer, "thread"),
+        (jobs.cleaning_up_in_finalizer_of_coroutine, "process"),
+        (jobs.cleaning_up_in_finalizer_of_coroutine, "asyncio"),
         (jobs.cleaning_up_in_other_task, "asyncio"),
         (jobs.cleaning_up_after_gather, "process"),
         (jobs.cleaning_up_after_wait, "process"),
@@ -221,11 +225,39 @@ def test_a_job_that_catches_exceptions_gives_up_its_process_and_keeps_its_limit(
 def test_a_job_keeps_its_process_rather_than_clean_up_early(client, tmp_path, function, mode):
     job = client.enqueue(function, tmp_path, mode=mode)
     eventually(lambda: lines(tmp_path / "warnings"), "the job says why it keeps its process")
-    assert re.search(r"keeps its process .*step_jobs.py:\d+ would", (tmp_path / "warnings").read_text())
+    warning = (tmp_path / "warnings").read_text()
+    assert re.search(r"keeps its process .*step_jobs(.py:\d+|.Stage) would", warning)
     assert not lines(tmp_path / "log")
     assert job.run_now()
     job.result(SECONDS)
     assert lines(tmp_path / "log") == ["cleanup"]
+
+
+@pytest.mark.parametrize("mode", ["process", "thread", "asyncio"])
+def test_the_finalizer_of_an_argument_does_not_run_early(client, tmp_path, mode):
+    function = jobs.holding_argument_async if mode == "asyncio" else jobs.holding_argument
+    client.enqueue(function, tmp_path, jobs.LoadedAsStage(tmp_path), mode=mode)
+    assert "step_jobs.Stage" in eventually(lambda: lines(tmp_path / "warnings"), "the job warns")
+    assert not lines(tmp_path / "log")
+
+
+@pytest.mark.parametrize("mode", ["process", "thread"])
+def test_a_job_gives_up_its_process_if_a_module_keeps_the_object_with_a_finalizer(client, tmp_path, mode):
+    job = client.enqueue(jobs.keeping_stage_in_module, tmp_path, mode=mode)
+    without_task(job, "scheduled")
+    assert not lines(tmp_path / "log")
+
+
+def test_a_task_that_is_stopped_while_it_fails_leaves_no_object_that_holds_up_a_job(cluster, tmp_path):
+    cluster.scheduler()
+    cluster.worker(slots=1)
+    client = cluster.client()
+    (tmp_path / "hold-describing").touch()
+    future = client.submit(jobs.failing_slowly, tmp_path, jobs.LoadedAsStage(tmp_path))
+    eventually(lambda: lines(tmp_path / "log"), "the executor describes the error")
+    future.cancel(running=True)
+    without_task(client.enqueue(jobs.sleep, "long", jobs.DAY), "scheduled")
+    assert lines(tmp_path / "log") == ["describing", "cleanup"]
 
 
 def test_mistaken_calls_say_what_to_write(client, caplog):

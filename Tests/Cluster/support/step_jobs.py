@@ -169,6 +169,66 @@ def cleaning_up_in_generator(folder):
         sleep(batch, DAY)
 
 
+class Stage:
+    def __init__(self, folder):
+        self.folder = folder
+
+    def __del__(self):
+        note(self.folder, "cleanup")
+
+
+def cleaning_up_in_finalizer(folder):
+    _note_next_warning(folder)
+    stage = Stage(folder)
+    sleep("long", DAY)
+    del stage
+
+
+async def cleaning_up_in_finalizer_of_coroutine(folder):
+    _note_next_warning(folder)
+    stage = Stage(folder)
+    await isthmus.sleep_async("long", DAY)
+    del stage
+
+
+class LoadedAsStage:
+    def __init__(self, folder):
+        self.folder = folder
+
+    def __reduce__(self):
+        return Stage, (self.folder,)
+
+
+def holding_argument(folder, stage):
+    _note_next_warning(folder)
+    sleep("long", DAY)
+
+
+async def holding_argument_async(folder, stage):
+    _note_next_warning(folder)
+    await isthmus.sleep_async("long", DAY)
+
+
+class SlowToDescribeError(Exception):
+    def __str__(self):
+        if not (self.args[0] / "log").exists():
+            note(self.args[0], "describing")
+        return "slow"
+
+
+def failing_slowly(folder, stage):
+    raise SlowToDescribeError(folder)
+
+
+_STAGES = []
+
+
+def keeping_stage_in_module(folder):
+    stage = Stage(folder)
+    _STAGES.append(stage)
+    sleep("long", DAY)
+
+
 async def cleaning_up_in_other_task(folder):
     async def other():
         with contextlib.ExitStack() as stack:

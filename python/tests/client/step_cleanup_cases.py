@@ -1,15 +1,23 @@
-"""A program that waits in every kind of block, and compares what `cleanup.place` says with what then runs."""
+"""A program that waits in every kind of block, and compares what is predicted with what then runs."""
 
 import asyncio
 import contextlib
+import gc
+import importlib
 import itertools
 import re
-import runpy
 import sys
+import tempfile
 import textwrap
+import threading
 import types
+import weakref  # noqa: F401 (the jobs use it)
 
-place = runpy.run_path(sys.argv[1], run_name="isthmus.cleanup")["place"]
+# The real package needs libraries that this Python lacks.
+sys.modules["isthmus"] = types.ModuleType("isthmus")
+sys.modules["isthmus"].__path__ = [sys.argv[1]]
+place = importlib.import_module("isthmus.cleanup").place
+find = importlib.import_module("isthmus.finalizers").find
 
 #: Each has `$` where the job waits. They run nothing early, unless `ran` is in them.
 BLOCKS = [
@@ -97,8 +105,89 @@ for blocks in itertools.product(BLOCKS, repeat=2):
         check("def", nested(nested(*blocks), call), in_thread)
 for blocks in itertools.product(BLOCKS + ASYNC_BLOCKS, repeat=2):
     check("async def", nested(nested(*blocks), "await asyncio.Event().wait()"), in_other_task)
-for block in "for _ in enumerate(staged(ran)):\n $", "rows = staged(ran)\nnext(rows)\n$":
-    # The `with` of the caller would be found first, unless it is that of an executor.
-    executor = {"__name__": "isthmus_bridge.executors.test", "contextlib": contextlib, "asyncio": asyncio}
-    check("def", nested(block, "wait()"), types.FunctionType(in_thread.__code__, executor))
+
+
+class Stage:
+    def __init__(self, done):
+        self.done = done
+
+    def __del__(self):
+        self.done()
+
+    def __iter__(self):
+        return self
+
+    def __next__(self):
+        return 1
+
+
+class Plain:
+    pass
+
+
+#: Each runs code when the job is dropped, unless the second item is False.
+HOLDERS = [
+    ("for _ in enumerate(staged(ran)):\n $", True),
+    ("rows = staged(ran)\nnext(rows)\n$", True),
+    ("rows = staged(ran)\n$", False),
+    ("stage = Stage(ran)\n$", True),
+    ("deep = [[[[[{1: (Stage(ran),)}]]]]]\n$", True),
+    ("for _ in Stage(ran):\n $", True),
+    ("print(Stage(ran), (\n$\n))", True),
+    ("stage = Stage(ran)\nstage.cycle = stage\n$", True),
+    ("one = Plain()\nweakref.finalize(one, ran)\n$", True),
+    ("one = Plain()\nKEPT.append(weakref.ref(one, lambda _: ran()))\n$", True),
+    ("one = Plain()\nweakref.finalize(one, ran).detach()\n$", False),
+    ("one = Plain()\nweak = weakref.WeakSet([one]), weakref.WeakValueDictionary(one=one)\n$", False),
+    ("stage = Stage(int)\nstage.cycle = stage\ndel stage\n$", False),
+    ("stage = Stage(lambda: ran())\nKEPT.append([[[[[stage]]]]])\n$", False),
+    ("stage = KEPT.pop()[0][0][0][0][0]\nstage.done = ran\n$", True),
+    ("folder = tempfile.TemporaryDirectory()\nfolder.cleanup()\n$", False),
+]
+KEPT = []
+
+
+def check_holder(body, runs):
+    calls, found = [], []
+
+    def wait():
+        found.append(find(Plain))
+        raise asyncio.CancelledError
+
+    space = {**globals(), "ran": lambda: calls.append(1), "wait": wait}
+    exec(nested("def job():\n $", nested(body, "wait()")), space)
+    in_thread(space["job"], None)
+    gc.collect()
+    assert bool(calls) == bool(found[0]) == runs, (body, calls, found)
+
+
+for holder in HOLDERS:
+    check_holder(*holder)
+
+
+def found_with(_held):
+    return find(Plain)
+
+
+for make in tempfile.TemporaryDirectory, tempfile.NamedTemporaryFile:
+    assert found_with(make()).startswith("an instance of tempfile.")
+
+
+def build_tuples():
+    while not is_over.is_set():
+        tuple(number for number in range(1000))
+    built.append(True)
+
+
+# The search must not disturb another job of its process.
+is_over = threading.Event()
+built = []
+sys.setswitchinterval(1e-5)
+builder = threading.Thread(target=build_tuples)
+builder.start()
+for _ in range(20):
+    find(Plain)
+is_over.set()
+builder.join()
+assert built
 print("all agree")

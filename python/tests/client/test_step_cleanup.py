@@ -1,4 +1,4 @@
-"""A job knows from its bytecode whether giving up its process would run cleanup code."""
+"""A job knows whether giving up its process would run cleanup code."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from isthmus._services.job_steps import cleanup
 
 @pytest.mark.parametrize("python", EACH_PYTHON)
 def test_cleanup_is_found_exactly_where_it_would_run(python):
-    command = [python, "-I", Path(__file__).with_name("step_cleanup_cases.py"), cleanup.__file__]
+    cases = Path(__file__).with_name("step_cleanup_cases.py")
+    command = [python, "-I", cases, Path(cleanup.__file__).parent]
     ended = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert ended.stdout == "all agree\n", ended.stderr

@@ -87,6 +87,8 @@ class Executor:
                 if isinstance(error, state.RestoreError):
                     self._request_replacement(error)
                 self._fail(error)
+                # Its traceback would keep the objects of the task for as long as this process lives.
+                del error
             except BaseException as error:
                 # The exception was raised between two operations of the loop or of this method: by a request
                 # to stop, by a signal that a task sent to its own process, or by a trace function.

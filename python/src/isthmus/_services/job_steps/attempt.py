@@ -24,7 +24,7 @@ from ..handle import calls_of, packed
 from ..job_calls import SERVICE, kept_record, outcome_of, request
 from ..limits import MESSAGE_BYTES_MAX
 from ..steps import run
-from . import cleanup, idleness, limits
+from . import cleanup, finalizers, idleness, limits
 from .requests import Request, Requests
 
 if TYPE_CHECKING:
@@ -94,7 +94,7 @@ class JobAttempt:
         #: The names of the steps whose errors it has read since it last started one.
         self._handled: list[str] = []
         self._users: set[threading.Thread] = set()
-        self._active_at = self._cleanup_seen_at = 0.0
+        self._active_at = self._next_look_at = 0.0
         self._warnings: set[str] = set()
         #: Whether a wait was cancelled, as by a timeout. In another attempt, its step might be in time.
         self._has_given_up = False
@@ -308,19 +308,25 @@ class JobAttempt:
     def _has_cleanup(self) -> bool:
         now = time.monotonic()
         # Each waiting task asks, and one look takes in all tasks.
-        if now - self._cleanup_seen_at < limits.PATIENCE_SECONDS:
+        if now < self._next_look_at:
             return True
-        place = cleanup.place(running_loop())
-        if place is None:
+        if place := cleanup.place(running_loop()):
+            reason = (
+                f"code around {place} would otherwise run too early. To free the process, wait without "
+                "`with`, `finally`, a handler of more than Exception, asyncio.wait and return_exceptions"
+            )
+        elif held := finalizers.find(JobAttempt):
+            reason = (
+                f"{held} would otherwise be finalized too early. To free the process, drop that object "
+                "before the wait, or keep it in an imported module"
+            )
+        else:
             return False
-        self._cleanup_seen_at = now
+        took = time.monotonic() - now
+        self._next_look_at = now + max(limits.PATIENCE_SECONDS, took / limits.LOOKING_SHARE_MAX)
         end = max(now, *(step.due for step in self._awaited))
         if end - self._active_at > limits.KEPT_WARNING_SECONDS:
-            self.warn(
-                f"a job keeps its process during a long wait, because code around {place} would otherwise "
-                "run too early. To free the process, wait without `with`, `finally`, a handler of more than "
-                "Exception, asyncio.wait and return_exceptions"
-            )
+            self.warn(f"a job keeps its process during a long wait, because {reason}")
         return True
 
     def _is_alone(self) -> bool:

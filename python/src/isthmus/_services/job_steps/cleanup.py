@@ -11,9 +11,8 @@ import dis
 import functools
 import gc
 import sys
-import weakref
 from collections.abc import Iterator
-from types import AsyncGeneratorType, CodeType, FrameType, GeneratorType, ModuleType
+from types import CodeType, FrameType
 from typing import Any, Final
 
 #: The handlers of these packages are made for such an exception.
@@ -31,56 +30,23 @@ _NAMING: Final = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF", "LOAD_FAST")
 _MATCHING: Final = ("JUMP_IF_NOT_EXC_MATCH", "POP_JUMP_FORWARD_IF_FALSE", "POP_JUMP_IF_FALSE")
 #: These types hide the coroutine or the generator that they run.
 _WRAPPERS: Final = ("coroutine_wrapper", "async_generator_asend", "async_generator_athrow", "anext_awaitable")
-#: Code with one of these instructions or names may hold a paused generator.
-_ITERATING: Final = frozenset({"FOR_ITER", "GET_ANEXT", "next", "anext", "send", "asend", "__enter__"})
-#: The search for the module that keeps a generator follows references so far back, to so many objects.
-_OWNER_DEPTH_MAX: Final = 4
-_OWNERS_MAX: Final = 100
-_kept: Final[weakref.WeakSet[Any]] = weakref.WeakSet()
 
 
 def place(loop: Any) -> str | None:
     """The file and line at which this thread or a task of `loop` waits inside such code, if there is one."""
-    own = [(frame, collects) for frame, collects in _frames(loop) if not _is_machinery(frame)]
+    own = ((frame, collects) for frame, collects in _frames(loop) if not is_machinery(_module(frame)))
     found = next((frame for frame, collects in own if collects or _has_cleanup(frame)), None)
-    if found is None and any(_iterates(frame.f_code) for frame, _ in own):
-        found = _paused_cleanup()
     return found and f"{found.f_code.co_filename}:{found.f_lineno}"
 
 
-def _is_machinery(frame: FrameType) -> bool:
-    return _module(frame).partition(".")[0] in _MACHINERY
+def is_machinery(module: object) -> bool:
+    """Whether the module with this name is made for the end of an attempt."""
+    return str(module).partition(".")[0] in _MACHINERY
 
 
-@functools.lru_cache(_CODES_KEPT_MAX)
-def _iterates(code: CodeType) -> bool:
-    return not _ITERATING.isdisjoint([*code.co_names, *(one.opname for one in _decoded(code)[0])])
-
-
-def _paused_cleanup() -> FrameType | None:
-    """The frame of a generator that would be closed with the job. No frame shows the iterator of its loop."""
-    kinds = {GeneratorType: "gi_frame", AsyncGeneratorType: "ag_frame"}
-    paused = [one for one in gc.get_objects() if type(one) in kinds]
-    for generator in paused:
-        frame: FrameType | None = getattr(generator, kinds[type(generator)])
-        if frame and not _is_machinery(frame) and _has_cleanup(frame) and not _is_kept(generator, paused):
-            return frame
-    return None
-
-
-def _is_kept(generator: object, search: list[Any]) -> bool:
-    """Whether a module refers to it, as one does that has entered a context manager for good."""
-    if generator in _kept:
-        return True
-    modules = {id(vars(one)) for one in list(sys.modules.values()) if type(one) is ModuleType}
-    owners = [generator]
-    for _ in range(_OWNER_DEPTH_MAX):
-        found = gc.get_referrers(*owners)
-        if not modules.isdisjoint(map(id, found)):
-            _kept.add(generator)
-            return True
-        owners = [one for one in found if one is not owners and one is not search][:_OWNERS_MAX]
-    return False
+def runs_when_closed(frame: FrameType | None) -> bool:
+    """Whether the generator with this frame is paused inside such code."""
+    return frame is not None and not is_machinery(_module(frame)) and _has_cleanup(frame)
 
 
 def _module(frame: FrameType) -> str:

@@ -13,6 +13,8 @@ PATIENCE_SECONDS: Final = 1.0
 PATIENCE_PER_STEP_SECONDS: Final = 1e-3
 #: A job that keeps its process only for its cleanup code gets a warning if it waits for longer than this.
 KEPT_WARNING_SECONDS: Final = 60.0
+#: Such a job looks again whether it still has to, for at most this share of its time.
+LOOKING_SHARE_MAX: Final = 0.05
 #: The functions of which an attempt keeps the definitions, and how deep it looks for plain arguments.
 DEFINITIONS_KEPT_MAX: Final = 256
 PLAIN_DEPTH_MAX: Final = 4

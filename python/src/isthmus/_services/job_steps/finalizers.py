@@ -1,0 +1,133 @@
+"""Finds objects that would run code if a job gave up its process, and so dropped them.
+
+Such an object has `__del__` or a weak reference with a callback, or is a generator that is paused inside a
+handler. No frame shows all that it holds, such as the iterator of its loop. So every such object of the
+process counts as the job's, unless an imported module keeps it.
+"""
+
+from __future__ import annotations
+
+import contextvars
+import gc
+import sys
+import weakref
+from collections.abc import Callable, Iterator
+from itertools import chain, compress, starmap
+from types import AsyncGeneratorType, CoroutineType, FunctionType, GeneratorType, ModuleType
+from typing import Any, Final
+
+from . import cleanup
+
+_FRAMES: Final[dict[type, str]] = {GeneratorType: "gi_frame", AsyncGeneratorType: "ag_frame"}
+#: The callbacks of these modules only tidy their own tables, or end idle threads.
+_TIDYING: Final = ("weakref", "_weakrefset", "threading", "logging", "concurrent.futures.thread")
+#: Modules can reach these, but what they hold belongs to a running job.
+_OF_JOBS: Final = (CoroutineType, contextvars.Context)
+
+#: The ids of the objects through which modules kept such objects at the last search. They are only hints.
+_paths: set[int] = set()
+
+
+def find(of_jobs: type) -> str | None:
+    """Describes an object that a job may hold. What an instance of `of_jobs` holds also belongs to a job."""
+    try:
+        if not _unkept(set(_finalized()), _paths, of_jobs)[0]:
+            return None
+        # Earlier tasks leave garbage.
+        gc.collect()
+        found = _finalized()
+        held, paths = _unkept(set(found), None, of_jobs)
+    except Exception as error:
+        # A metaclass can make its classes unhashable, or raise anything.
+        return f"an object that cannot be inspected ({error!r})"
+    _paths.clear()
+    _paths.update(paths)
+    return found[held.pop()] if held else None
+
+
+def _unkept(wanted: set[int], within: set[int] | None, of_jobs: type) -> tuple[set[int], set[int]]:
+    """The ids in `wanted` that no module reaches through objects `within`, and the paths to the rest."""
+    skipped = {*_OF_JOBS, of_jobs}
+    parents = {id(sys.modules): 0}
+    paths: set[int] = set()
+    reached: list[object] = [sys.modules]
+    for parent in reached:
+        if not wanted:
+            break
+        for child in filter(gc.is_tracked, _children(parent)):
+            number = id(child)
+            if number in parents or (within is not None and number not in within):
+                continue
+            parents[number] = id(parent)
+            if type(child) not in skipped:
+                reached.append(child)
+            if number in wanted:
+                wanted.remove(number)
+                while number:
+                    paths.add(number)
+                    number = parents[number]
+    return wanted, paths
+
+
+def _children(parent: object) -> list[Any]:
+    # In Python 3.12, the referents of the module `_asyncio` include freed objects, which corrupts its memory.
+    if issubclass(type(parent), ModuleType):
+        return [object.__getattribute__(parent, "__dict__")]
+    return gc.get_referents(parent)
+
+
+def _finalized() -> dict[int, str]:
+    """The ids and descriptions of all objects that run code when they are dropped."""
+    found: dict[int, str] = {}
+    for one in _instances(_may_finalize):
+        kind = type(one)
+        if issubclass(kind, weakref.ref):
+            if _has_callback(one) and (target := weakref.ref.__call__(one)) is not None:
+                found[id(target)] = _instance(target)
+        elif kind in _FRAMES:
+            if cleanup.runs_when_closed(frame := getattr(one, _FRAMES[kind])):
+                found[id(one)] = f"the generator at {frame.f_code.co_filename}:{frame.f_lineno}"
+        else:
+            found[id(one)] = _instance(one)
+    return found
+
+
+def _instances(is_chosen: Callable[[type], bool]) -> list[Any]:
+    """No Python code runs while all objects are listed.
+
+    Another thread could run otherwise, and CPython fails to build a tuple that such a list refers to.
+    """
+    present = set(map(type, chain.from_iterable(starmap(gc.get_objects, [()]))))
+    chosen = set(filter(is_chosen, present))
+    heap: list[Any] = []
+    filling: Iterator[Any] = filter(None, map(heap.extend, starmap(gc.get_objects, [()])))
+    selecting = compress(heap, map(chosen.__contains__, map(type, heap)))
+    clearing: Iterator[Any] = filter(None, starmap(heap.clear, [()]))
+    return list(chain(filling, selecting, clearing))
+
+
+def _may_finalize(kind: type) -> bool:
+    if kind in _FRAMES or issubclass(kind, weakref.ref):
+        return True
+    finalizer = getattr(kind, "__del__", None)
+    if finalizer is None or cleanup.is_machinery(kind.__module__):
+        return False
+    # Files and sockets close as they would at the end of any process.
+    package = str(kind.__module__).partition(".")[0]
+    return isinstance(finalizer, FunctionType) or package not in sys.stdlib_module_names
+
+
+def _has_callback(reference: Any) -> bool:
+    callback = reference.__callback__
+    if callback is None:
+        return False
+    if isinstance(callback, weakref.finalize):
+        detached = callback.peek()
+        return detached is not None and not cleanup.is_machinery(getattr(detached[1], "__module__", None))
+    module = getattr(callback, "__module__", "")
+    # The caches of abstract classes have built-in callbacks without a module.
+    return module is not None and module not in _TIDYING and not cleanup.is_machinery(module)
+
+
+def _instance(one: object) -> str:
+    return f"an instance of {type(one).__module__}.{type(one).__qualname__}"
