@@ -27,7 +27,7 @@ package struct StoreOptions: ParsableArguments {
         transform: Self.diskSize)
     var spillMax: ByteCount?
 
-    @Flag(help: "Do not share the memory of large values with processes of this machine that use tcp.")
+    @Flag(help: "Do not share the memory of large values with servers of this machine that use tcp.")
     var noTransferSharing = false
 
     @Option(
