@@ -10,7 +10,7 @@ import sys
 import textwrap
 
 import pytest
-from kit.cluster import DEADLINE_SECONDS, descendants_of, eventually, is_alive
+from kit.cluster import DEADLINE_SECONDS, children_of, descendants_of, eventually, is_alive
 from kit.servers import runtime_folder
 
 import isthmus
@@ -213,6 +213,36 @@ def test_a_warning_counts_the_lost_messages_of_served_queues(start):
     """)
     _, errors = program.communicate(timeout=DEADLINE_SECONDS)
     assert "unfinished messages of served queues: 3. They are lost" in errors
+
+
+@pytest.mark.parametrize("how", ["SIGTERM", "SIGKILL", "SIGTERM to all"])
+def test_the_cluster_of_a_killed_program_says_which_jobs_it_loses(start, how):
+    program = start("""
+        client = isthmus.Client(slots=1)
+        client.enqueue(hold)
+        await_attempt()
+        print(client.enqueue(abs, 1, delay=600).status().state)
+        sys.stdin.read()
+    """)
+    assert program.stdout.readline() == "scheduled\n"
+    if how == "SIGTERM to all":
+        (cluster,) = children_of(program.pid)
+        os.kill(cluster, signal.SIGTERM)
+    program.send_signal(getattr(signal, how.split()[0]))
+    _, errors = program.communicate(timeout=DEADLINE_SECONDS)
+    assert errors.count("unfinished jobs: 1 running, 1 waiting. What it does not finish now is lost") == 1
+
+
+@pytest.mark.parametrize("code", ["isthmus.Client(slots=1)", "isthmus.Client(slots=1, state='orders')"])
+def test_the_cluster_of_a_killed_program_is_silent_if_it_loses_nothing(start, code):
+    program = start(f"""
+        client = {code}
+        client.enqueue(abs, 1).result()
+        if os.path.exists("orders"):
+            client.enqueue(abs, 1, delay=600)
+        os.kill(os.getpid(), 9)
+    """)
+    assert program.communicate(timeout=DEADLINE_SECONDS) == ("", "")
 
 
 def interrupted(start, ending, number=signal.SIGINT):

@@ -75,6 +75,15 @@ def test_jobs_go_on_when_the_server_replaces_its_killed_cluster(start, tmp_path)
         eventually(lambda: server.ask(f"result {job}") == "ok None", "the job has ended")
 
 
+def test_the_cluster_of_a_killed_server_says_which_jobs_it_loses(start, tmp_path):
+    with start(GRACE="600") as server:
+        enqueue(server, HOLD)
+        await_starts(tmp_path, 1)
+        server.process.kill()
+        words = "unfinished jobs: 1 running, 0 waiting. What it does not finish now is lost"
+        eventually(lambda: words in server.log, "the cluster warns")
+
+
 @pytest.mark.parametrize("ending", ["SIGTERM", "exit"])
 def test_a_running_job_finishes_when_the_server_ends(start, tmp_path, ending):
     with start(GRACE="600") as server:

@@ -117,7 +117,8 @@ class Client(ClosableView):
             program at a time can use it. Plain tasks, actors, pools and locks still end with the program.
         shutdown_grace: how many seconds running jobs may take to finish when the embedded cluster ends, up to
             a day. No other job starts meanwhile, and a warning says what is left. Ctrl-C ends the wait,
-            unless it has caused it. SIGTERM kills Python at once unless it has a handler. Default: 10.
+            unless it has caused it. SIGTERM kills Python at once unless it has a handler; the cluster then
+            says on standard error which jobs it loses. Default: 10.
         initializer: a callable or `swift("name")` that each executor of that language calls once, before its
             first task of this client. If it fails on all workers, the tasks fail with `InitializerFailed`.
         initargs: the arguments of the initializer.

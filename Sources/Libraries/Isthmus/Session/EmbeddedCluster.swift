@@ -43,6 +43,8 @@ final class EmbeddedCluster: Sendable {
         let environment: [String]
         let timeout: Interval
         let logger: Logger?
+        /// Whether its jobs end with it, so that it has to warn if this process is killed.
+        let losesJobs: Bool
     }
 
     private struct Reference {
@@ -112,7 +114,8 @@ final class EmbeddedCluster: Sendable {
         launch = Launch(
             arguments: arguments,
             environment: swiftExecutable == nil ? environment : OwnExecutor.marking(environment),
-            timeout: state == nil ? timeout : Limits.durableStartTimeout, logger: logger)
+            timeout: state == nil ? timeout : Limits.durableStartTimeout, logger: logger,
+            losesJobs: state == nil)
         grace = .milliseconds(Int64(wanted.shutdownGrace / .milliseconds(1)))
         self.state = ClientMutex(state)
         var started = Child()
@@ -165,6 +168,8 @@ final class EmbeddedCluster: Sendable {
         do {
             let ready = try waitUntilReady(&child, within: launch.timeout)
             child.finishesJobs = ready.finishesJobs == true
+            // A child that has ended meanwhile is noticed by the session.
+            if launch.losesJobs { _ = try? child.stream?.write(Array("errors 3\n".utf8)) }
             return ready
         } catch {
             let ending = stop(&child).flatMap { $0 == .code(0) ? nil : "; it \($0)" } ?? ""
@@ -184,7 +189,8 @@ final class EmbeddedCluster: Sendable {
             let descriptor = theirs.rawValue
             let process = try ChildProcess(
                 launch.arguments, environment: launch.environment,
-                descriptors: [descriptor, descriptor, errorDescriptor])
+                descriptors: [descriptor, descriptor, errorDescriptor]
+                    + (launch.losesJobs ? [StandardStream.error.rawValue] : []))
             child.endDescriptor = process.rawValue
             child.process = consume process
             child.streamDescriptor = ours.rawValue

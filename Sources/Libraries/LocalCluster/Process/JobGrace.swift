@@ -3,6 +3,7 @@
 // and is empty if nothing is. The program ends the cluster by closing the input, which it may do at any time.
 //
 // With --hold-jobs, no job starts until the program has written the line `start`, which has no answer.
+// Neither has the line `errors N`, which says that the descriptor N is the program's standard error.
 
 internal import Posix
 internal import SchedulerServer
@@ -19,8 +20,35 @@ extension Limits {
 struct JobGrace: Sendable {
     let control: SchedulerControl
     let stateFolder: String?
+    private let lossWarning = LossWarning()
 
-    func answer(_ request: String) async {
+    init(control: SchedulerControl, stateFolder: String?) {
+        self.control = control
+        self.stateFolder = stateFolder
+    }
+
+    func take(_ request: Substring) {
+        let words = request.split(separator: " ")
+        guard words.first == "errors" else {
+            Task { await answer(String(request)) }
+            return
+        }
+        if let number = words.last.flatMap({ Int32($0) }), number > 2 { lossWarning.direct(to: number) }
+    }
+
+    /// For a cluster that stops before its program has learned what is left.
+    func warnOfLoss(then proceed: @escaping @Sendable () -> Void) {
+        let text: @Sendable () async -> String? = {
+            guard let jobs = try? await control.prepareToStop(startsSteps: true),
+                let left = unfinished(jobs, thoseRunning: "running")
+            else { return nil }
+            return "the embedded cluster is stopped without a shutdown grace, and has \(left). What it does "
+                + "not finish now is lost. Give the client a state folder, or close it when SIGTERM arrives"
+        }
+        lossWarning.write(text, then: proceed)
+    }
+
+    private func answer(_ request: String) async {
         // This fails only if the scheduler has stopped.
         if request == "start" { return (try? await control.releaseJobs()) ?? () }
         let grace = Interval.milliseconds(Int64(UInt32(request) ?? 0))
@@ -39,20 +67,25 @@ struct JobGrace: Sendable {
             // The scheduler has stopped meanwhile, so the last count stands.
         }
         StandardStream.output.write(report(on: jobs).escapingControls(keepsLines: false) + "\n")
+        lossWarning.drop()
+    }
+
+    private func unfinished(_ jobs: JobsAtStop, thoseRunning: String) -> String? {
+        var left: [String] = []
+        if jobs.running + jobs.waiting > 0 {
+            left.append("unfinished jobs: \(jobs.running) \(thoseRunning), \(jobs.waiting) waiting")
+        }
+        if jobs.messages > 0 { left.append("unfinished messages of served queues: \(jobs.messages)") }
+        return left.isEmpty ? nil : left.joined(separator: ", and ")
     }
 
     private func report(on jobs: JobsAtStop) -> String {
-        var left: [String] = []
-        if jobs.running + jobs.waiting > 0 {
-            left.append(
-                "unfinished jobs: \(jobs.running) interrupted after the shutdown grace, "
-                    + "\(jobs.waiting) waiting")
+        guard let left = unfinished(jobs, thoseRunning: "interrupted after the shutdown grace") else {
+            return ""
         }
-        if jobs.messages > 0 { left.append("unfinished messages of served queues: \(jobs.messages)") }
-        guard !left.isEmpty else { return "" }
         let fate =
             stateFolder.map { "They are kept in \($0) for the next start" }
             ?? "They are lost, because the cluster has no state folder"
-        return "the embedded cluster ends with \(left.joined(separator: ", and ")). \(fate)"
+        return "the embedded cluster ends with \(left). \(fate)"
     }
 }

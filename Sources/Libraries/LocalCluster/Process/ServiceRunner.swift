@@ -111,6 +111,10 @@ package struct ServiceRunner {
         let (stream, continuation) = AsyncStream.makeStream(of: Request.self)
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let (logger, isEmbedded, jobGrace) = (logger, isEmbedded, jobGrace)
+        let stop: @Sendable (Request) -> Void = { request in
+            let proceed: @Sendable () -> Void = { continuation.yield(request) }
+            if let jobGrace { jobGrace.warnOfLoss(then: proceed) } else { proceed() }
+        }
         Task {
             var count = 0
             for await signal in signals where !(isEmbedded && signal == .sigint) {
@@ -121,7 +125,7 @@ package struct ServiceRunner {
                         ? "Stopping when what runs has ended; a second signal stops at once"
                         : "Stopping at once",
                     metadata: ["signal": "\(signal)"])
-                continuation.yield(count == 1 ? .drain : .stopNow(within: Limits.forcedStopTimeout))
+                stop(count == 1 ? .drain : .stopNow(within: Limits.forcedStopTimeout))
             }
         }
         if isEmbedded {
@@ -130,9 +134,9 @@ package struct ServiceRunner {
                 StandardStream.input.waitForEnd { bytes in
                     // A line is so short that it arrives in one piece.
                     let requests = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
-                    for request in requests { Task { await jobGrace?.answer(String(request)) } }
+                    for request in requests { jobGrace?.take(request) }
                 }
-                continuation.yield(.stopNow(within: OrderlyEnd.patience + Limits.forcedStopTimeout))
+                stop(.stopNow(within: OrderlyEnd.patience + Limits.forcedStopTimeout))
             }
         }
         return stream

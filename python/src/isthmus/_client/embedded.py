@@ -250,13 +250,13 @@ class Cluster:
         # Our `sitecustomize` would take the processes of a driver's own cluster for those of the driver.
         environment.pop("ISTHMUS_DRIVER_NOTES", None)
         try:
-            with self.log.open("wb") as log:
+            with _own_errors(state) as self._errors, self.log.open("wb") as log:
                 # The child inherits the lock with the file, so the lock is released when the child ends.
                 fcntl.flock(log, fcntl.LOCK_EX)
                 # A new session, so that Ctrl-C on the terminal reaches only this process.
                 self.process: subprocess.Popen[bytes] = subprocess.Popen(
                     command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, env=environment,
-                    start_new_session=True,
+                    start_new_session=True, pass_fds=self._errors,
                 )  # fmt: skip
         except OSError as error:
             shutil.rmtree(self.directory, ignore_errors=True)
@@ -303,6 +303,10 @@ class Cluster:
             self.descriptor = _open_process(self.process.pid)
         except OSError as error:
             self._give_up(f"cannot be watched, which needs pidfd_open of Linux 5.3: {error.strerror}")
+        for number in self._errors:
+            # The session reports a child that has ended meanwhile.
+            with contextlib.suppress(BrokenPipeError):
+                os.write(_stream(self.process.stdin).fileno(), b"errors %d\n" % number)
         if self._is_hosted:
             threading.Thread(
                 target=repeat_warnings, args=(self.log, self._stopped), name="isthmus-hosted", daemon=True
@@ -447,6 +451,21 @@ def during_start(cluster: Cluster | None) -> Iterator[None]:
         raise
     if cluster is not None:
         cluster.wait_until_ready()
+
+
+@contextlib.contextmanager
+def _own_errors(state: StateFolder | None) -> Iterator[tuple[int, ...]]:
+    """A copy of standard error, on which a cluster says that it loses the jobs of a killed program."""
+    copies: tuple[int, ...] = ()
+    # If the program began without that stream, its number may belong to any file.
+    if state is None and sys.__stderr__ is not None:
+        with contextlib.suppress(OSError):
+            copies = (fcntl.fcntl(2, fcntl.F_DUPFD_CLOEXEC, 3),)
+    try:
+        yield copies
+    finally:
+        for copy in copies:
+            os.close(copy)
 
 
 def _open_process(pid: int) -> int:
