@@ -8,22 +8,19 @@ read the value. It also excludes other threads. `SpareSegments.swift` does the s
 
 from __future__ import annotations
 
-import _thread
 import contextlib
 import fcntl
 import functools
 import mmap
 import os
-import resource
 import select
 import sys
 import time
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from isthmus_bridge.base import machine
-
 from .._base import limits
 from . import mappings
+from .spare_pool import SparePool
 
 if TYPE_CHECKING:
     from _typeshed import HasFileno
@@ -66,24 +63,14 @@ def owning(descriptor: int) -> HasFileno:
     return select.epoll.fromfd(descriptor)
 
 
-class _Spares:
-    """The segments of this process. They count whether or not somebody holds them.
+class _Spares(SparePool[Spare]):
+    """The segments of this process."""
 
-    Nothing waits for a lock, because a signal handler may submit a task. A race can only exceed a limit until
-    the next check.
-    """
-
-    def __init__(self) -> None:
-        self._kept: list[Spare] = []
-        #: A segment is only kept if its size has occurred before.
-        self._recent_sizes: list[int] = []
-        self._is_wanted = True
-        self._watching = _thread.allocate_lock()
+    _is_wanted = True
 
     def claim(self, count: int) -> Refill | None:
         """A segment of this size that nobody holds."""
-        # Taking the most recent one lets the others go if they are not needed.
-        fitting = [spare for spare in self._newest_first() if len(spare.memory) == count]
+        fitting = self.fitting(count)
         deadline = time.monotonic() + count / limits.SPARE_SEGMENT_BYTES_PER_SECOND_OF_WAITING
         while True:
             for spare in fitting:
@@ -97,17 +84,7 @@ class _Spares:
 
     def keep(self, file: HasFileno, count: int) -> HasFileno | None:
         """Seal and keep a new, filled file, and return its first claim. With None, it is unchanged."""
-        sizes = self._recent_sizes
-        self._recent_sizes = [count, *(size for size in sizes if size != count)][: limits.SPARE_SEGMENTS_MAX]
-        if count not in sizes or not self._is_wanted or not _is_supported():
-            return None
-        if len(self._kept) >= limits.SPARE_SEGMENTS_MAX:
-            # Segments of this size are all held, and replacing one would only delay its next use.
-            others = [spare for spare in self._newest_first() if len(spare.memory) != count]
-            if not others:
-                return None
-            self._drop(others[-1])
-        if sum(len(spare.memory) for spare in self._kept) + count > _affordable_bytes():
+        if not self._is_wanted or not self.makes_room(count) or not _is_supported():
             return None
         try:
             spare = Spare(file, count)
@@ -115,52 +92,13 @@ class _Spares:
             spare.seal()
         except OSError:
             return None
-        self._kept.append(spare)
-        try:
-            _thread.start_new_thread(self._watch, ())
-        except RuntimeError:
-            self._drop(spare)
+        self.add(spare)
         return claim
 
     def stop(self) -> None:
         """Keep no more segments, because a scheduler of an older release would need their bytes."""
         self._is_wanted = False
         self._kept.clear()
-
-    def forget(self) -> None:
-        """Let a forked child close its copies, which would keep the memory."""
-        self._kept.clear()
-        self._watching = _thread.allocate_lock()
-
-    def _newest_first(self) -> list[Spare]:
-        return sorted(self._kept, key=lambda spare: -spare.filled_at)
-
-    def _drop(self, spare: Spare) -> None:
-        with contextlib.suppress(ValueError):
-            self._kept.remove(spare)
-
-    def _watch(self) -> None:
-        """Give segments up, for as long as there are any. It ends at once if another thread does so."""
-        while self._kept and self._watching.acquire(blocking=False):
-            try:
-                time.sleep(limits.SPARE_SEGMENT_CHECK_SECONDS)
-                self._give_up()
-            finally:
-                self._watching.release()
-
-    def _give_up(self) -> None:
-        left = _affordable_bytes()
-        for spare in self._newest_first():
-            left -= len(spare.memory)
-            if left < 0 or time.monotonic() - spare.filled_at >= limits.SPARE_SEGMENT_IDLE_SECONDS:
-                self._drop(spare)
-
-
-def _affordable_bytes() -> int:
-    """Half of the memory that is left; nothing if the mappings would take from a limited address space."""
-    if resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY:
-        return 0
-    return machine.available_bytes() // 2
 
 
 @functools.cache
