@@ -131,6 +131,13 @@ HOLDERS = [
     ("rows = staged(ran)\nnext(rows)\n$", True),
     ("rows = staged(ran)\n$", False),
     ("stage = Stage(ran)\n$", True),
+    # An earlier search does not hide what has changed since.
+    ("find(Plain)\nstage = Stage(ran)\n$", True),
+    ("find(Plain)\nstage = Stage(ran)\ngc.collect(0)\n$", True),
+    ("find(Plain)\nstage = Stage(ran)\ngc.collect(1)\n$", True),
+    ("rows = staged(ran)\ngc.collect()\nfind(Plain)\nnext(rows)\n$", True),
+    ("one = Plain()\ngc.collect()\nfind(Plain)\nweakref.finalize(one, ran)\n$", True),
+    ("KEPT.append(Stage(ran))\ngc.collect()\nfind(Plain)\nstage = KEPT.pop()\n$", True),
     ("deep = [[[[[{1: (Stage(ran),)}]]]]]\n$", True),
     ("for _ in Stage(ran):\n $", True),
     ("print(Stage(ran), (\n$\n))", True),

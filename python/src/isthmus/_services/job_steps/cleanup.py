@@ -35,18 +35,13 @@ _WRAPPERS: Final = ("coroutine_wrapper", "async_generator_asend", "async_generat
 def place(loop: Any) -> str | None:
     """The file and line at which this thread or a task of `loop` waits inside such code, if there is one."""
     own = ((frame, collects) for frame, collects in _frames(loop) if not is_machinery(_module(frame)))
-    found = next((frame for frame, collects in own if collects or _has_cleanup(frame)), None)
+    found = next((frame for frame, collects in own if collects or has_cleanup(frame)), None)
     return found and f"{found.f_code.co_filename}:{found.f_lineno}"
 
 
 def is_machinery(module: object) -> bool:
     """Whether the module with this name is made for the end of an attempt."""
     return str(module).partition(".")[0] in _MACHINERY
-
-
-def runs_when_closed(frame: FrameType | None) -> bool:
-    """Whether the generator with this frame is paused inside such code."""
-    return frame is not None and not is_machinery(_module(frame)) and _has_cleanup(frame)
 
 
 def _module(frame: FrameType) -> str:
@@ -94,7 +89,8 @@ def _decoded(code: CodeType) -> tuple[list[dis.Instruction], list[tuple[int, int
     return instructions, [(one.offset, one.argval, one.argval) for one in setups]
 
 
-def _has_cleanup(frame: FrameType) -> bool:
+def has_cleanup(frame: FrameType) -> bool:
+    """Whether the frame is paused inside such code."""
     instructions, handlers = _decoded(frame.f_code)
     raising, seen = [frame.f_lasti], set()
     while raising:

@@ -11,7 +11,7 @@ import contextvars
 import gc
 import sys
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, compress, starmap
 from types import AsyncGeneratorType, CoroutineType, FunctionType, GeneratorType, ModuleType
 from typing import Any, Final
@@ -26,16 +26,31 @@ _OF_JOBS: Final = (CoroutineType, contextvars.Context)
 
 #: The ids of the objects through which modules kept such objects at the last search. They are only hints.
 _paths: set[int] = set()
+#: As arguments of `gc.get_objects`, the generations that have all new objects until the last of them is
+#: collected. Python 3.14.0 has only one.
+_YOUNG: Final = [(0,)] if sys.version_info >= (3, 14) else [(0,), (1,)]
+_ALL: Final[list[tuple[int, ...]]] = [()]
+
+
+class _LastLook:
+    """A look at all objects takes milliseconds, so most jobs look only at those that are newer."""
+
+    #: The number of collections that had emptied the young generations before it, and the ids that it found.
+    seen: tuple[int, set[int]] = (-1, set())
 
 
 def find(of_jobs: type) -> str | None:
     """Describes an object that a job may hold. What an instance of `of_jobs` holds also belongs to a job."""
     try:
-        if not _unkept(set(_finalized()), _paths, of_jobs)[0]:
+        collections, known = _LastLook.seen
+        recent = known.union(_finalized(_YOUNG))
+        if collections == _collections() and not _unkept(recent, _paths, of_jobs)[0]:
+            return None
+        if not _unkept(set(_look()), _paths, of_jobs)[0]:
             return None
         # Earlier tasks leave garbage.
         gc.collect()
-        found = _finalized()
+        found = _look()
         held, paths = _unkept(set(found), None, of_jobs)
     except Exception as error:
         # A metaclass can make its classes unhashable, or raise anything.
@@ -43,6 +58,18 @@ def find(of_jobs: type) -> str | None:
     _paths.clear()
     _paths.update(paths)
     return found[held.pop()] if held else None
+
+
+def _collections() -> int:
+    return sum(generation["collections"] for generation in gc.get_stats()[len(_YOUNG) - 1 :])
+
+
+def _look() -> dict[int, str]:
+    """The ids and descriptions of all objects that run code when they are dropped."""
+    collections = _collections()
+    found = _finalized(_ALL)
+    _LastLook.seen = collections, set(found)
+    return {number: description for number, description in found.items() if description}
 
 
 def _unkept(wanted: set[int], within: set[int] | None, of_jobs: type) -> tuple[set[int], set[int]]:
@@ -76,31 +103,33 @@ def _children(parent: object) -> list[Any]:
     return gc.get_referents(parent)
 
 
-def _finalized() -> dict[int, str]:
-    """The ids and descriptions of all objects that run code when they are dropped."""
+def _finalized(generations: Sequence[tuple[int, ...]]) -> dict[int, str]:
+    """Like `_look`, but also has the generators that may yet enter a handler, with no description."""
     found: dict[int, str] = {}
-    for one in _instances(_may_finalize):
+    for one in _instances(_may_finalize, generations):
         kind = type(one)
         if issubclass(kind, weakref.ref):
             if _has_callback(one) and (target := weakref.ref.__call__(one)) is not None:
                 found[id(target)] = _instance(target)
         elif kind in _FRAMES:
-            if cleanup.runs_when_closed(frame := getattr(one, _FRAMES[kind])):
-                found[id(one)] = f"the generator at {frame.f_code.co_filename}:{frame.f_lineno}"
+            frame = getattr(one, _FRAMES[kind])
+            if frame is not None and not cleanup.is_machinery(frame.f_globals.get("__name__")):
+                place = f"the generator at {frame.f_code.co_filename}:{frame.f_lineno}"
+                found[id(one)] = found.get(id(one)) or (place if cleanup.has_cleanup(frame) else "")
         else:
             found[id(one)] = _instance(one)
     return found
 
 
-def _instances(is_chosen: Callable[[type], bool]) -> list[Any]:
+def _instances(is_chosen: Callable[[type], bool], generations: Sequence[tuple[int, ...]]) -> list[Any]:
     """No Python code runs while all objects are listed.
 
     Another thread could run otherwise, and CPython fails to build a tuple that such a list refers to.
     """
-    present = set(map(type, chain.from_iterable(starmap(gc.get_objects, [()]))))
+    present = set(map(type, chain.from_iterable(starmap(gc.get_objects, generations))))
     chosen = set(filter(is_chosen, present))
     heap: list[Any] = []
-    filling: Iterator[Any] = filter(None, map(heap.extend, starmap(gc.get_objects, [()])))
+    filling: Iterator[Any] = filter(None, map(heap.extend, starmap(gc.get_objects, generations)))
     selecting = compress(heap, map(chosen.__contains__, map(type, heap)))
     clearing: Iterator[Any] = filter(None, starmap(heap.clear, [()]))
     return list(chain(filling, selecting, clearing))
