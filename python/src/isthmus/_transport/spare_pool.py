@@ -21,10 +21,10 @@ class Refillable(Protocol):
     filled_at: float
 
 
-_Kept = TypeVar("_Kept", bound=Refillable)
+Kept = TypeVar("Kept", bound=Refillable)
 
 
-class SparePool(Generic[_Kept]):
+class SparePool(Generic[Kept]):
     """Its memory counts whether or not somebody holds it.
 
     Nothing waits for a lock, because a signal handler may submit a task. A race can only exceed a limit until
@@ -32,12 +32,12 @@ class SparePool(Generic[_Kept]):
     """
 
     def __init__(self) -> None:
-        self._kept: list[_Kept] = []
+        self._kept: list[Kept] = []
         #: Memory is only kept if its size has occurred before.
         self._recent_sizes: list[int] = []
         self._watching = _thread.allocate_lock()
 
-    def fitting(self, count: int) -> list[_Kept]:
+    def fitting(self, count: int) -> list[Kept]:
         """Those of this size. Taking the first lets the others go if they are not needed."""
         return [spare for spare in self._newest_first() if len(spare.memory) == count]
 
@@ -55,7 +55,7 @@ class SparePool(Generic[_Kept]):
             self._drop(others[-1])
         return sum(len(spare.memory) for spare in self._kept) + count <= _affordable_bytes()
 
-    def add(self, spare: _Kept) -> None:
+    def add(self, spare: Kept) -> None:
         """Keep it until it is idle or memory is short."""
         self._kept.append(spare)
         try:
@@ -68,10 +68,10 @@ class SparePool(Generic[_Kept]):
         self._kept.clear()
         self._watching = _thread.allocate_lock()
 
-    def _newest_first(self) -> list[_Kept]:
+    def _newest_first(self) -> list[Kept]:
         return sorted(self._kept, key=lambda spare: -spare.filled_at)
 
-    def _drop(self, spare: _Kept) -> None:
+    def _drop(self, spare: Kept) -> None:
         with contextlib.suppress(ValueError):
             self._kept.remove(spare)
 

@@ -20,7 +20,7 @@ from . import cleanup
 
 _FRAMES: Final[dict[type, str]] = {GeneratorType: "gi_frame", AsyncGeneratorType: "ag_frame"}
 #: The callbacks of these modules only tidy their own tables, or end idle threads.
-_TIDYING: Final = ("weakref", "_weakrefset", "threading", "logging", "concurrent.futures.thread")
+_TIDYING: Final = ("weakref", weakref.WeakSet.__module__, "threading", "logging", "concurrent.futures.thread")
 #: Modules can reach these, but what they hold belongs to a running job.
 _OF_JOBS: Final = (CoroutineType, contextvars.Context)
 
