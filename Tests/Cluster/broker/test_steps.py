@@ -248,6 +248,30 @@ def test_a_job_gives_up_its_process_if_a_module_keeps_the_object_with_a_finalize
     assert not lines(tmp_path / "log")
 
 
+@pytest.mark.parametrize("mode", ["process", "thread"])
+@pytest.mark.parametrize(
+    ("what", "words"),
+    [
+        ("file", "_io.FileIO"),
+        ("file of module", "a lock on /"),
+        ("transaction", "a lock on /"),
+        ("socket", "socket.socket"),
+        ("compiled", "pyarrow.lib.OSFile"),
+    ],
+)
+def test_a_job_keeps_its_process_for_what_it_has_open(client, tmp_path, what, words, mode):
+    job = client.enqueue(jobs.holding, tmp_path, what, mode=mode)
+    eventually(lambda: lines(tmp_path / "warnings"), "the job says why it keeps its process")
+    assert words in (tmp_path / "warnings").read_text()
+    assert job.status().state == "running"
+    assert job.run_now()
+    job.result(SECONDS)
+
+
+def test_a_job_gives_up_its_process_if_its_files_are_closed_or_kept_by_a_module(client, tmp_path):
+    without_task(client.enqueue(jobs.keeping_resources_in_module, tmp_path), "scheduled")
+
+
 def test_a_task_that_is_stopped_while_it_fails_leaves_no_object_that_holds_up_a_job(cluster, tmp_path):
     cluster.scheduler()
     cluster.worker(slots=1)

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import fcntl
 import logging
 import os
 import signal
+import socket
+import sqlite3
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -189,6 +192,44 @@ async def cleaning_up_in_finalizer_of_coroutine(folder):
     stage = Stage(folder)
     await isthmus.sleep_async("long", DAY)
     del stage
+
+
+_OPEN = []
+
+
+def holding(folder, what):
+    """It holds something during a sleep, which no `with` or `__del__` shows."""
+    _note_next_warning(folder)
+    if what == "file":
+        held = (folder / "lock").open("w")
+        fcntl.flock(held, fcntl.LOCK_SH)
+    elif what == "file of module":
+        _OPEN.append((folder / "lock").open("w"))
+        fcntl.flock(_OPEN[-1], fcntl.LOCK_EX)
+    elif what == "transaction":
+        held = sqlite3.connect(folder / "lock")
+        held.execute("begin immediate")
+    elif what == "socket":
+        held = socket.create_server(("127.0.0.1", 0))
+    else:
+        import pyarrow as pa
+
+        held = {"file": pa.OSFile(str(folder / "lock"), "w")}
+    sleep("long", DAY)
+    (_OPEN.pop() if what == "file of module" else held["file"] if what == "compiled" else held).close()
+
+
+def keeping_resources_in_module(folder):
+    import pyarrow as pa
+
+    database = sqlite3.connect(folder / "database")
+    database.execute("pragma journal_mode=wal")
+    database.execute("create table if not exists orders (number)")
+    held = {"file": pa.OSFile(str(folder / "compiled"), "w")}
+    _STAGES.append((database, held, pa.array([1])))
+    with (folder / "closed").open("w") as closed:
+        fcntl.flock(closed, fcntl.LOCK_EX)
+    sleep("long", DAY)
 
 
 class LoadedAsStage:

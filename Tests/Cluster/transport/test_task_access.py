@@ -74,6 +74,13 @@ def client(network):
         yield made
 
 
+def test_the_connection_to_the_cluster_does_not_make_a_swift_job_keep_its_process(client, tmp_path):
+    job = client.enqueue(isthmus.swift("stepJob"), "order", str(tmp_path / "log"))
+    eventually(lambda: job.status().state == "scheduled", "the job sleeps without a process")
+    assert job.run_now()
+    assert job.result(DEADLINE_SECONDS) == "[1, 1, 1]"
+
+
 def test_python_tasks_use_the_services(client):
     def use(queue, cache, address):
         with isthmus.current().lock("python"), isthmus.Client(address) as own:

@@ -56,6 +56,7 @@ func registerSteps(in registry: inout TaskRegistry) {
     registry.register("stepJob") { (story: String, path: String) async throws -> String in
         let run = try append("job", to: path)
         if let value = try await waitingJob(story, path) { return value }
+        if let value = try await holdingJob(story, path) { return value }
         return try await failingJob(story, path, run)
     }
 }
@@ -102,6 +103,31 @@ private func waitingJob(_ story: String, _ path: String) async throws -> String?
     case "module": return try await Steps.run("ask", TaskCall(.python("step_module:answer")))
     default: return nil
     }
+}
+
+/// Each holds something during a sleep that the end of its process would release.
+private func holdingJob(_ story: String, _ path: String) async throws -> String? {
+    let day = Duration.seconds(86_400)
+    switch story {
+    case "file lock":
+        let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
+        defer { close(descriptor) }
+        flock(descriptor, LOCK_EX)
+        try await Steps.sleep("pause", for: day)
+    case "socket":
+        let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0)
+        defer { close(descriptor) }
+        try await Steps.sleep("pause", for: day)
+    case "child":
+        let child = try Process.run(URL(filePath: "/bin/sleep"), arguments: ["86400"])
+        defer {
+            kill(child.processIdentifier, SIGKILL)
+            child.waitUntilExit()
+        }
+        try await Steps.sleep("pause", for: day)
+    default: return nil
+    }
+    return "held"
 }
 
 private func failingJob(_ story: String, _ path: String, _ run: Int) async throws -> String {

@@ -4,13 +4,16 @@ import asyncio
 import contextlib
 import gc
 import importlib
+import io
 import itertools
 import re
+import socket
 import sys
 import tempfile
 import textwrap
 import threading
 import types
+import typing
 import weakref  # noqa: F401 (the jobs use it)
 
 # The real package needs libraries that this Python lacks.
@@ -144,6 +147,10 @@ HOLDERS = [
     ("stage = Stage(ran)\nstage.cycle = stage\n$", True),
     ("one = Plain()\nweakref.finalize(one, ran)\n$", True),
     ("one = Plain()\nKEPT.append(weakref.ref(one, lambda _: ran()))\n$", True),
+    ("one = Plain()\nKEPT.append(weakref.proxy(one, lambda _: ran()))\n$", True),
+    ("one = lambda: 0\nKEPT.append(weakref.proxy(one, lambda _: ran()))\n$", True),
+    ("one = Plain()\nKEPT.append(weakref.proxy(one))\n$", False),
+    ("one = Plain()\nKEPT.append((one, weakref.proxy(one, lambda _: ran())))\n$", False),
     ("one = Plain()\nweakref.finalize(one, ran).detach()\n$", False),
     ("one = Plain()\nweak = weakref.WeakSet([one]), weakref.WeakValueDictionary(one=one)\n$", False),
     ("stage = Stage(int)\nstage.cycle = stage\ndel stage\n$", False),
@@ -178,6 +185,53 @@ def found_with(_held):
 
 for make in tempfile.TemporaryDirectory, tempfile.NamedTemporaryFile:
     assert found_with(make()).startswith("an instance of tempfile.")
+
+
+class Candle(typing.NamedTuple):
+    open: int
+    close: int
+
+
+def closed(resource):
+    resource.close()
+    return resource
+
+
+def kept(resource):
+    KEPT.append({"resource": resource})
+    return resource
+
+
+def wrapped(resource):
+    return [{"holder": types.SimpleNamespace(read=lambda: resource)}]
+
+
+for make in lambda: io.FileIO(__file__), tempfile.TemporaryFile, socket.socket:
+    assert re.fullmatch(r"an instance of (_io.FileIO|socket.socket)", found_with(make()))
+    assert found_with(wrapped(make()))
+    assert found_with(closed(make())) is None
+    assert found_with(kept(make())) is None
+for harmless in sys.stderr, io.BytesIO(), Candle(1, 2):
+    assert found_with(harmless) is None
+
+
+def dropping_after_search():
+    calls = []
+    stage = Stage(lambda: calls.append(1))
+    find(Plain)
+    del stage
+    return calls
+
+
+def passing_its_arguments(first):
+    arguments = locals()
+    find(Plain)
+    return arguments
+
+
+# The search changes nothing that the job can notice.
+assert dropping_after_search() == [1]
+assert passing_its_arguments(1) == {"first": 1}
 
 
 def build_tuples():

@@ -5,6 +5,12 @@ import Posix
 import TaskModel
 import Wire
 
+extension Limits {
+    /// An executor is not told which tasks are jobs, and watching what one acquires takes longer than a small
+    /// task. So it stops watching a function that it has called this often in a row without a step.
+    fileprivate static let watchedCallsMax = 100
+}
+
 /// Runs the functions of a `TaskRegistry` for a worker, one at a time unless they are guests of a host. Each
 /// call has its own Swift task, which is cancelled when the worker asks to stop it.
 final class SwiftExecutor: Sendable {
@@ -33,6 +39,7 @@ final class SwiftExecutor: Sendable {
         var caching: ResultCaching?
         /// Whether its outcomes say that the executable has been replaced.
         var checksBuild = false
+        var callsWithoutSteps = 0
     }
 
     /// What the worker has told this executor about sessions and devices.
@@ -120,9 +127,13 @@ final class SwiftExecutor: Sendable {
             case .attempt(let attempt) where attempt.assignment.mode.isHost:
                 guard host(attempt, &known) else { return }
             case .attempt(let attempt):
-                let exit = AttemptExit()
+                let key = FunctionKey(
+                    session: attempt.attempt.task.session, function: attempt.assignment.function)
+                let calls = known.definitions[key]?.callsWithoutSteps ?? 0
+                let exit = AttemptExit(expectingSteps: calls < Limits.watchedCallsMax)
                 finish(ending(of: attempt, known, exit))
                 if exit.isTaken { leave() }
+                known.definitions[key]?.callsWithoutSteps = exit.hasSteps ? 0 : calls + 1
             case .hostEnds: endHost(&known)
             case .shutdown(let isReplaced):
                 if isReplaced { ClientsOfTasks.shutDown() }
@@ -197,7 +208,7 @@ final class SwiftExecutor: Sendable {
             let result = perform(context) { try await call.run() }
             BufferedOutput.flush()
             return Self.ending(result, stopped: channel.takeStop(), isChunked: call.isChunked).noting(
-                call.detail)
+                call.detail ?? exit.detail)
         }
     }
 

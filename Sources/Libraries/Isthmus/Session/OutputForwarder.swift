@@ -49,9 +49,7 @@ final class OutputForwarder: Sendable {
         let mayHaveNotices = entry.options.isOfInterpreter || entry.options.placement.drives != nil
         if !prints, !isPlain, mayHaveNotices { showNotices(of: outcome) }
         if outcome.head.status != .value { failures.note(outcome.error(of: entry)) }
-        if outcome.detail.hasPrefix(Self.warningPrefix), failures.admit(outcome.detail) {
-            warn(String(outcome.detail.dropFirst(Self.warningPrefix.count)))
-        }
+        showWarning(of: outcome)
         guard prints || isPlain || logger != nil else { return }
         if follows(entry), !show(drivers.rest(outcome, of: entry.id)) { state.withLock { $0.dropped += 1 } }
         let shown = isPlain ? live.withLock { $0.removeValue(forKey: entry.id) } : nil
@@ -88,6 +86,12 @@ final class OutputForwarder: Sendable {
             }
             show(texts, isPlain ? nil : name, bytes)
         }
+    }
+
+    /// Logs what the executor of an outcome wants its reader to know, once for each text.
+    func showWarning(of outcome: ReceivedOutcome) {
+        guard outcome.detail.hasPrefix(Self.warningPrefix), failures.admit(outcome.detail) else { return }
+        warn(String(outcome.detail.dropFirst(Self.warningPrefix.count)))
     }
 
     /// Shows the warnings of Isthmus in output that is not printed, such as that the files of a driver have

@@ -86,6 +86,27 @@ private struct Story {
         #expect(try story.lines.count { $0 == "job" } == 1)
     }
 
+    @Test(arguments: [
+        ("file lock", "a lock on /"), ("socket", "an open socket"), ("child", "the child process"),
+    ])
+    func `A job keeps its process for what would end with it, and says so`(name: String, words: String)
+        async throws
+    {
+        let log = LogRecorder()
+        let client = try await Client(connecting: StepCluster.client.address, logger: log.logger)
+        let story = try await Story(name, on: client)
+        try await eventually("it has reached its sleep", within: .seconds(60)) {
+            try await story.job.steps().contains { $0.name == "pause" }
+        }
+        #expect(try await story.job.runNow())
+        #expect(try await story.result == "held")
+        await client.close()
+        #expect(try story.lines == ["job"])
+        try await eventually("its reader has logged why", within: .seconds(60)) {
+            log.all.contains { $0.contains("during a long wait, because \(words)") }
+        }
+    }
+
     @Test func `The order of dictionaries and sets does not count in another process`() async throws {
         let story = try await Story("unordered")
         try await story.awaitSleep()

@@ -49,6 +49,7 @@ struct JobOutcome {
 
     /// A Python worker converts a value that is pickled.
     func value<Value: Decodable & Sendable>(as type: Value.Type, _ client: Client) async throws -> Value {
+        client.lease.session.forwarder.showWarning(of: outcome)
         guard outcome.head.status == .value,
             let pickle = outcome.parts.first(where: { $0.kind == .value && $0.codec == .pickle })
         else { return try outcome.value(as: type, of: entry) }

@@ -24,7 +24,7 @@ from ..handle import calls_of, packed
 from ..job_calls import SERVICE, kept_record, outcome_of, request
 from ..limits import MESSAGE_BYTES_MAX
 from ..steps import run
-from . import cleanup, finalizers, idleness, limits
+from . import cleanup, finalizers, idleness, limits, resources
 from .requests import Request, Requests
 
 if TYPE_CHECKING:
@@ -315,7 +315,9 @@ class JobAttempt:
                 f"code around {place} would otherwise run too early. To free the process, wait without "
                 "`with`, `finally`, a handler of more than Exception, asyncio.wait and return_exceptions"
             )
-        elif held := finalizers.find(JobAttempt):
+        elif path := resources.locked_file():
+            reason = f"the process has a lock on {path}. To free the process, release it before the wait"
+        elif held := finalizers.find(JobAttempt, running_loop()):
             reason = (
                 f"{held} would otherwise be finalized too early. To free the process, drop that object "
                 "before the wait, or keep it in an imported module"

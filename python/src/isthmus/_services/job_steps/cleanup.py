@@ -10,8 +10,10 @@ from __future__ import annotations
 import dis
 import functools
 import gc
+import inspect
 import sys
 from collections.abc import Iterator
+from itertools import pairwise
 from types import CodeType, FrameType
 from typing import Any, Final
 
@@ -28,6 +30,7 @@ _HARMLESS: Final = frozenset({
 _NAMING: Final = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF", "LOAD_FAST")
 #: They jump to the next `except` clause if the exception does not match.
 _MATCHING: Final = ("JUMP_IF_NOT_EXC_MATCH", "POP_JUMP_FORWARD_IF_FALSE", "POP_JUMP_IF_FALSE")
+_GIVING_LOCALS: Final = frozenset({"locals", "vars"})
 #: These types hide the coroutine or the generator that they run.
 _WRAPPERS: Final = ("coroutine_wrapper", "async_generator_asend", "async_generator_athrow", "anext_awaitable")
 
@@ -37,6 +40,29 @@ def place(loop: Any) -> str | None:
     own = ((frame, collects) for frame, collects in _frames(loop) if not is_machinery(_module(frame)))
     found = next((frame for frame, collects in own if collects or has_cleanup(frame)), None)
     return found and f"{found.f_code.co_filename}:{found.f_lineno}"
+
+
+def frames_of_job(loop: Any) -> list[FrameType]:
+    """The frames of the user's code in this thread and in the tasks of `loop`."""
+    return [frame for frame, _ in _frames(loop) if not is_machinery(_module(frame))]
+
+
+def variables(frame: FrameType) -> dict[str, object]:
+    """Raises `LookupError` if the frame's function would notice that they are read."""
+    code = frame.f_code
+    if sys.version_info >= (3, 13) or not code.co_flags & inspect.CO_OPTIMIZED:
+        return dict(frame.f_locals)
+    # These versions copy the variables into a dictionary of the frame, which `locals` also returns.
+    if not _GIVING_LOCALS.isdisjoint(code.co_names):
+        for one, following in pairwise(_decoded(code)[0]):
+            if one.opname == "LOAD_GLOBAL" and one.argval in _GIVING_LOCALS and "CALL" in following.opname:
+                raise LookupError(f"{code.co_name} calls {one.argval}()")
+    shared = frame.f_locals
+    copy = dict(shared)
+    # It would delay the finalizer of a variable that the job drops later. A debugger and `exec` write to it.
+    if sys.gettrace() is None and {"exec", "eval"}.isdisjoint(code.co_names):
+        shared.clear()
+    return copy
 
 
 def is_machinery(module: object) -> bool:
@@ -124,8 +150,7 @@ def _load(frame: FrameType, one: dis.Instruction, loaded: list[object]) -> bool:
     """Evaluate a part of the expression after `except`. Returns False if it is none that is understood."""
     try:
         if one.opname.startswith(_NAMING):
-            # Before Python 3.13, reading `f_locals` copies all variables.
-            scopes = [] if one.opname == "LOAD_GLOBAL" else [frame.f_locals]
+            scopes = [] if one.opname == "LOAD_GLOBAL" else [variables(frame)]
             scopes += frame.f_globals, frame.f_builtins
             loaded.append(next(scope[one.argval] for scope in scopes if one.argval in scope))
         elif one.opname == "LOAD_ATTR" and isinstance(loaded[-1], (type, type(sys))):
@@ -134,7 +159,7 @@ def _load(frame: FrameType, one: dis.Instruction, loaded: list[object]) -> bool:
             loaded[-one.argval :] = [tuple(loaded[-one.argval :])]
         else:
             return False
-    except (StopIteration, IndexError, AttributeError, ImportError):
+    except (StopIteration, LookupError, AttributeError, ImportError):
         return False
     return True
 

@@ -2,13 +2,14 @@
 
 Such an object has `__del__` or a weak reference with a callback, or is a generator that is paused inside a
 handler. No frame shows all that it holds, such as the iterator of its loop. So every such object of the
-process counts as the job's, unless an imported module keeps it.
+process counts as the job's, unless an imported module keeps it. So does what `resources` finds open.
 """
 
 from __future__ import annotations
 
 import contextvars
 import gc
+import re
 import sys
 import weakref
 from collections.abc import Callable, Iterator, Sequence
@@ -16,11 +17,12 @@ from itertools import chain, compress, starmap
 from types import AsyncGeneratorType, CoroutineType, FunctionType, GeneratorType, ModuleType
 from typing import Any, Final
 
-from . import cleanup
+from . import cleanup, resources
 
 _FRAMES: Final[dict[type, str]] = {GeneratorType: "gi_frame", AsyncGeneratorType: "ag_frame"}
 #: The callbacks of these modules only tidy their own tables, or end idle threads.
 _TIDYING: Final = ("weakref", weakref.WeakSet.__module__, "threading", "logging", "concurrent.futures.thread")
+_TARGET: Final = re.compile(r" to (?!NoneType ).* at (0x[0-9a-f]+)>$")
 #: Modules can reach these, but what they hold belongs to a running job.
 _OF_JOBS: Final = (CoroutineType, contextvars.Context)
 
@@ -39,25 +41,26 @@ class _LastLook:
     seen: tuple[int, set[int]] = (-1, set())
 
 
-def find(of_jobs: type) -> str | None:
+def find(of_jobs: type, loop: Any = None) -> str | None:
     """Describes an object that a job may hold. What an instance of `of_jobs` holds also belongs to a job."""
     try:
+        opened = {id(one): _instance(one) for one in resources.opened(cleanup.frames_of_job(loop))}
         collections, known = _LastLook.seen
-        recent = known.union(_finalized(_YOUNG))
+        recent = known.union(_finalized(_YOUNG), opened)
         if collections == _collections() and not _unkept(recent, _paths, of_jobs)[0]:
             return None
-        if not _unkept(set(_look()), _paths, of_jobs)[0]:
+        if not _unkept(set(_look() | opened), _paths, of_jobs)[0]:
             return None
         # Earlier tasks leave garbage.
         gc.collect()
-        found = _look()
+        found = _look() | opened
         held, paths = _unkept(set(found), None, of_jobs)
     except Exception as error:
         # A metaclass can make its classes unhashable, or raise anything.
         return f"an object that cannot be inspected ({error!r})"
     _paths.clear()
     _paths.update(paths)
-    return found[held.pop()] if held else None
+    return next((description for number, description in found.items() if number in held), None)
 
 
 def _collections() -> int:
@@ -81,9 +84,13 @@ def _unkept(wanted: set[int], within: set[int] | None, of_jobs: type) -> tuple[s
     for parent in reached:
         if not wanted:
             break
-        for child in filter(gc.is_tracked, _children(parent)):
+        children = _children(parent)
+        if within is not None:
+            children = list(compress(children, map(within.__contains__, map(id, children))))
+        for child in children:
             number = id(child)
-            if number in parents or (within is not None and number not in within):
+            # The collector tracks neither some compiled objects, nor a dictionary or tuple of only those.
+            if number in parents or not (gc.is_tracked(child) or number in wanted or _is_container(child)):
                 continue
             parents[number] = id(parent)
             if type(child) not in skipped:
@@ -94,6 +101,10 @@ def _unkept(wanted: set[int], within: set[int] | None, of_jobs: type) -> tuple[s
                     paths.add(number)
                     number = parents[number]
     return wanted, paths
+
+
+def _is_container(one: object) -> bool:
+    return type(one) is dict or type(one) is tuple
 
 
 def _children(parent: object) -> list[Any]:
@@ -109,8 +120,13 @@ def _finalized(generations: Sequence[tuple[int, ...]]) -> dict[int, str]:
     for one in _instances(_may_finalize, generations):
         kind = type(one)
         if issubclass(kind, weakref.ref):
-            if _has_callback(one) and (target := weakref.ref.__call__(one)) is not None:
+            if _does_work(one.__callback__) and (target := weakref.ref.__call__(one)) is not None:
                 found[id(target)] = _instance(target)
+        elif kind in weakref.ProxyTypes:
+            # A proxy passes on all attributes. Only its text says where its target is, and only the collector
+            # knows its callback.
+            if any(map(_does_work, gc.get_referents(one))) and (match := _TARGET.search(repr(one))):
+                found[int(match[1], 16)] = "the target of a weakref.proxy with a callback"
         elif kind in _FRAMES:
             frame = getattr(one, _FRAMES[kind])
             if frame is not None and not cleanup.is_machinery(frame.f_globals.get("__name__")):
@@ -136,18 +152,17 @@ def _instances(is_chosen: Callable[[type], bool], generations: Sequence[tuple[in
 
 
 def _may_finalize(kind: type) -> bool:
-    if kind in _FRAMES or issubclass(kind, weakref.ref):
+    if kind in _FRAMES or issubclass(kind, (weakref.ref, *weakref.ProxyTypes)):
         return True
     finalizer = getattr(kind, "__del__", None)
     if finalizer is None or cleanup.is_machinery(kind.__module__):
         return False
-    # Files and sockets close as they would at the end of any process.
+    # Files and sockets count only while they are open and the job has them, which `resources` finds out.
     package = str(kind.__module__).partition(".")[0]
     return isinstance(finalizer, FunctionType) or package not in sys.stdlib_module_names
 
 
-def _has_callback(reference: Any) -> bool:
-    callback = reference.__callback__
+def _does_work(callback: Any) -> bool:
     if callback is None:
         return False
     if isinstance(callback, weakref.finalize):

@@ -10,6 +10,8 @@ extension Limits {
     fileprivate static let stepPatience = Duration.seconds(3)
     /// The job then has to ask for all its steps again, so it waits longer for each step that it has.
     fileprivate static let patiencePerStep = Duration.milliseconds(1)
+    /// A job that keeps its process for a resource gets a warning if it waits for longer than this.
+    fileprivate static let keptProcessWarning = Duration.seconds(60)
     /// That of the scheduler.
     fileprivate static let stepArgumentBytesMax = 80 << 20
     /// Arguments that do not fit into one call are sent in such pieces.
@@ -79,6 +81,7 @@ final class JobAttempt: Sendable {
         self.context = context
         self.client = client
         endpoint = ServiceEndpoint(client, "jobs", context.task).bound
+        context.exit?.noteSteps()
     }
 
     static func current(for name: String) async throws -> JobAttempt {
@@ -203,13 +206,15 @@ final class JobAttempt: Sendable {
         let exit = context.exit.flatMap { $0.isInFunctionTask ? $0 : nil }
         if let exit, step.function == nil {
             await step.arrived.wait()
-            if step.waiting.withLock({ $0.left }) > patience { try await leave(through: exit) }
+            if step.waiting.withLock({ $0.left }) > patience { try await leave(through: exit, for: step) }
         }
         while !step.end.isDone {
             await client.lease.session.wait(for: step.end, within: exit.map { _ in patience })
             if step.end.isDone { break }
             try Task.checkCancellation()
-            if let exit, state.withLock({ $0.activeAt }) + patience <= .now { try await leave(through: exit) }
+            if let exit, state.withLock({ $0.activeAt }) + patience <= .now {
+                try await leave(through: exit, for: step)
+            }
         }
         guard let reply = try step.end.result?.get() else { preconditionFailure("the step has ended") }
         if reply.value["suspended"] != nil {
@@ -224,11 +229,18 @@ final class JobAttempt: Sendable {
     }
 
     /// Returns only if the job has to go on waiting.
-    private func leave(through exit: AttemptExit) async throws {
+    private func leave(through exit: AttemptExit, for step: AskedStep) async throws {
         // Nested tasks would end with the process.
         guard !AttemptWork.isBusy(context.attemptID),
             client.lease.session.state.withLock({ $0.entries.isEmpty })
         else { return }
+        if let held = (exit.resources ?? ResourceWatch(excusingEarlier: false)).find() {
+            let wait = max(step.waiting.withLock { $0.left }, .now - state.withLock { $0.activeAt })
+            guard wait > Limits.keptProcessWarning else { return }
+            return exit.warn(
+                "a job keeps its process during a long wait, because \(held) would otherwise end too early. "
+                    + "To free the process, use it only in steps, or end it before the wait")
+        }
         let names = Set(state.withLock { $0.awaited }).sorted().map { NeutralValue.string($0) }
         let arguments: ServiceArguments = ["attempt": NeutralValue(context.attempt), "steps": .array(names)]
         if try await endpoint.call("suspend", arguments).value == .bool(true) {

@@ -18,6 +18,10 @@ import Wire
 /// failure: the process ends, without running `defer` blocks and child tasks. A job keeps its process if only
 /// its child tasks wait, if it is not idempotent or has `concurrency`, and while it holds a lock of the
 /// cluster or has an unfinished nested task.
+///
+/// It also keeps the process while that has a lock on a file, or a child process or a connection that was
+/// started or used since the attempt began, and warns if that takes over a minute. A connection of a pool
+/// counts until the pool closes it, because it may carry a transaction. So query a database in steps.
 public enum Steps {
     /// Starts a step, and returns without waiting for it. So several steps can run side by side.
     ///
