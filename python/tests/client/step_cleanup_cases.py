@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import fcntl
 import gc
 import importlib
 import io
@@ -202,17 +203,54 @@ def kept(resource):
     return resource
 
 
+def locked():
+    file = io.FileIO(__file__)
+    fcntl.flock(file, fcntl.LOCK_SH)
+    return file
+
+
 def wrapped(resource):
     return [{"holder": types.SimpleNamespace(read=lambda: resource)}]
 
 
-for make in lambda: io.FileIO(__file__), tempfile.TemporaryFile, socket.socket:
+for make in locked, tempfile.TemporaryFile, socket.socket:
     assert re.fullmatch(r"an instance of (_io.FileIO|socket.socket)", found_with(make()))
     assert found_with(wrapped(make()))
     assert found_with(closed(make())) is None
     assert found_with(kept(make())) is None
-for harmless in sys.stderr, io.BytesIO(), Candle(1, 2):
+for harmless in sys.stderr, io.FileIO(__file__), io.BytesIO(), Candle(1, 2):
     assert found_with(harmless) is None
+
+
+def rows(connection):
+    yield connection.fileno()
+
+
+def found_in_loop(make, *, is_old):
+    for _ in make():
+        if is_old:
+            gc.collect()
+        return find(Plain)
+    raise AssertionError("the loop is empty")
+
+
+for make in lambda: rows(socket.socket()), lambda: enumerate(locked()):
+    assert found_in_loop(make, is_old=False)
+    assert found_in_loop(make, is_old=True)
+assert found_in_loop(lambda: rows(kept(socket.socket())), is_old=False) is None
+
+
+class OpeningLate:
+    def __iter__(self):
+        gc.collect()
+        find(Plain)
+        return self
+
+    def __next__(self):
+        self.connection = socket.socket()
+
+
+assert found_in_loop(OpeningLate, is_old=False)
 
 
 def dropping_after_search():

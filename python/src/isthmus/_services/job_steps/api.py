@@ -44,8 +44,8 @@ class Step(Generic[T]):
         So that no cleanup runs early, a job keeps its process while it waits inside `with`, or a `try` with
         `finally` or with a handler of more than `Exception`, or by `asyncio.wait` or `return_exceptions`,
         and while its process has an object with a finalizer that no imported module keeps: one with `__del__`
-        or a weak reference's callback, a generator inside such code, or an open file, socket or compiled
-        object with `close`. So does an exclusive lock on a file. It warns if that takes over a minute.
+        or a weak reference's callback, a generator inside such code, a socket, a temporary or locked file,
+        or a compiled object with `close`. So does any exclusive lock on a file. It warns after a minute.
         A job also keeps its process if it has `idempotent=False`, and while it holds a lock of the cluster,
         has an unfinished nested task or a busy thread, or its event loop waits for a timer or a socket.
         Otherwise its objects are freed, as at the end of any function.

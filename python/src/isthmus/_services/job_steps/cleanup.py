@@ -42,12 +42,13 @@ def place(loop: Any) -> str | None:
     return found and f"{found.f_code.co_filename}:{found.f_lineno}"
 
 
-def frames_of_job(loop: Any) -> list[FrameType]:
-    """The frames of the user's code in this thread and in the tasks of `loop`."""
-    return [frame for frame, _ in _frames(loop) if not is_machinery(_module(frame))]
+def values_of_job(loop: Any) -> list[object]:
+    """The values of the user's variables in this thread and in the tasks of `loop`."""
+    own = (frame for frame, _ in _frames(loop) if not is_machinery(_module(frame)))
+    return [value for frame in own for value in _variables(frame).values()]
 
 
-def variables(frame: FrameType) -> dict[str, object]:
+def _variables(frame: FrameType) -> dict[str, object]:
     """Raises `LookupError` if the frame's function would notice that they are read."""
     code = frame.f_code
     if sys.version_info >= (3, 13) or not code.co_flags & inspect.CO_OPTIMIZED:
@@ -150,7 +151,7 @@ def _load(frame: FrameType, one: dis.Instruction, loaded: list[object]) -> bool:
     """Evaluate a part of the expression after `except`. Returns False if it is none that is understood."""
     try:
         if one.opname.startswith(_NAMING):
-            scopes = [] if one.opname == "LOAD_GLOBAL" else [variables(frame)]
+            scopes = [] if one.opname == "LOAD_GLOBAL" else [_variables(frame)]
             scopes += frame.f_globals, frame.f_builtins
             loaded.append(next(scope[one.argval] for scope in scopes if one.argval in scope))
         elif one.opname == "LOAD_ATTR" and isinstance(loaded[-1], (type, type(sys))):

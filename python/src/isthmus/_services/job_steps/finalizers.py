@@ -44,7 +44,7 @@ class _LastLook:
 def find(of_jobs: type, loop: Any = None) -> str | None:
     """Describes an object that a job may hold. What an instance of `of_jobs` holds also belongs to a job."""
     try:
-        opened = {id(one): _instance(one) for one in resources.opened(cleanup.frames_of_job(loop))}
+        opened = _opened(cleanup.values_of_job(loop))
         collections, known = _LastLook.seen
         recent = known.union(_finalized(_YOUNG), opened)
         if collections == _collections() and not _unkept(recent, _paths, of_jobs)[0]:
@@ -115,9 +115,10 @@ def _children(parent: object) -> list[Any]:
 
 
 def _finalized(generations: Sequence[tuple[int, ...]]) -> dict[int, str]:
-    """Like `_look`, but also has the generators that may yet enter a handler, with no description."""
+    """Like `_look`, but also has the iterators that may yet enter a handler or open a file, undescribed."""
     found: dict[int, str] = {}
-    for one in _instances(_may_finalize, generations):
+    instances = _instances(lambda kind: _may_finalize(kind) or _is_iterator(kind), generations)
+    for one in instances:
         kind = type(one)
         if issubclass(kind, weakref.ref):
             if _does_work(one.__callback__) and (target := weakref.ref.__call__(one)) is not None:
@@ -132,9 +133,20 @@ def _finalized(generations: Sequence[tuple[int, ...]]) -> dict[int, str]:
             if frame is not None and not cleanup.is_machinery(frame.f_globals.get("__name__")):
                 place = f"the generator at {frame.f_code.co_filename}:{frame.f_lineno}"
                 found[id(one)] = found.get(id(one)) or (place if cleanup.has_cleanup(frame) else "")
-        else:
+        elif _may_finalize(kind):
             found[id(one)] = _instance(one)
-    return found
+        elif isinstance(getattr(kind, "__next__", None), FunctionType):
+            found.setdefault(id(one), "")
+    # No variable shows the iterator of a loop, such as a cursor or a generator with a connection.
+    return found | _opened([one for one in instances if _is_iterator(type(one))])
+
+
+def _opened(holders: list[object]) -> dict[int, str]:
+    return {id(one): _instance(one) for one in resources.opened(holders)}
+
+
+def _is_iterator(kind: type) -> bool:
+    return kind not in weakref.ProxyTypes and (hasattr(kind, "__next__") or hasattr(kind, "__anext__"))
 
 
 def _instances(is_chosen: Callable[[type], bool], generations: Sequence[tuple[int, ...]]) -> list[Any]:

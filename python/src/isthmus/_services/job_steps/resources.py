@@ -1,7 +1,7 @@
 """Finds the files, connections and locks that a job holds without `with`.
 
 Their types are compiled, so they clean up without `__del__`, and the collector need not list them. Thus the
-search begins at the variables of the job.
+search begins at what the job holds.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import socket
 import stat
 import sys
 from collections.abc import Iterable
-from types import CodeType, FrameType, FunctionType, ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final
 
 from . import cleanup
@@ -23,17 +23,17 @@ from . import cleanup
 _LEAVES: Final = (str, bytes, int, float, type(None), type, ModuleType, CodeType)
 
 
-def opened(frames: Iterable[FrameType]) -> list[object]:
-    """The open files, sockets and compiled objects with `close` to which the variables of `frames` lead."""
+def opened(holders: Iterable[object]) -> list[object]:
+    """The sockets, compiled objects with `close`, and temporary or locked files to which `holders` lead."""
     found: list[object] = []
     seen: set[int] = set()
-    level = [value for frame in frames for value in cleanup.variables(frame).values()]
+    level = list(holders)
     while level:
         followed = set(filter(_is_followed, set(map(type, level))))
         closable = set(filter(_is_closable, followed))
         new = {id(one): one for one in level if type(one) in followed and id(one) not in seen}
         seen.update(new)
-        found += [one for one in new.values() if type(one) in closable and _is_open(one)]
+        found += [one for one in new.values() if type(one) in closable and _holds_something(one)]
         level = gc.get_referents(*(one for one in new.values() if not _is_globals(one)))
     return found
 
@@ -49,12 +49,17 @@ def locked_file() -> str | None:
             mode = os.fstat(int(number)).st_mode
             if not (stat.S_ISREG(mode) or stat.S_ISDIR(mode)):
                 continue
-            with open(f"/proc/self/fdinfo/{number}", "rb", 0) as info:
-                is_locked = b" WRITE " in info.read()
+            is_locked = b" WRITE " in _description(int(number))
             # The segments of large values have locks too.
             if is_locked and not (path := os.readlink(f"/proc/self/fd/{number}")).startswith("/memfd:"):
                 return path
     return None
+
+
+def _description(descriptor: int) -> bytes:
+    """The kernel's text has a line for each lock that was taken through this descriptor."""
+    with open(f"/proc/self/fdinfo/{descriptor}", "rb", 0) as info:
+        return info.read()
 
 
 def _is_followed(kind: type) -> bool:
@@ -77,8 +82,14 @@ def _is_closable(kind: type) -> bool:
     return False
 
 
-def _is_open(one: Any) -> bool:
+def _holds_something(one: Any) -> bool:
     if isinstance(one, socket.socket):
         return one.fileno() >= 0
     closed = getattr(one, "closed", False)
-    return not (isinstance(closed, int) and closed)
+    if isinstance(closed, int) and closed:
+        return False
+    if not isinstance(one, io.FileIO):
+        return True
+    # Closing an ordinary file loses nothing, and compiled code keeps some out of sight, such as fonts.
+    status = os.fstat(one.fileno())
+    return not (stat.S_ISREG(status.st_mode) and status.st_nlink) or b"\nlock:" in _description(one.fileno())
