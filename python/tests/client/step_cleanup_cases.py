@@ -1,6 +1,7 @@
 """A program that waits in every kind of block, and compares what is predicted with what then runs."""
 
 import asyncio
+import concurrent.futures
 import contextlib
 import fcntl
 import gc
@@ -21,6 +22,8 @@ import weakref  # noqa: F401 (the jobs use it)
 sys.modules["isthmus"] = types.ModuleType("isthmus")
 sys.modules["isthmus"].__path__ = [sys.argv[1]]
 place = importlib.import_module("isthmus.cleanup").place
+loop_without_variable = importlib.import_module("isthmus.cleanup").loop_without_variable
+unlisted_cursor = importlib.import_module("isthmus.resources").unlisted_cursor
 find = importlib.import_module("isthmus.finalizers").find
 
 #: Each has `$` where the job waits. They run nothing early, unless `ran` is in them.
@@ -251,6 +254,34 @@ class OpeningLate:
 
 
 assert found_in_loop(OpeningLate, is_old=False)
+
+
+def looping_over_call():
+    for _ in range(1):
+        found = loop_without_variable(None)
+    return found
+
+
+def looping_over_variable(items):
+    for _ in items:
+        found = loop_without_variable(None)
+    for _ in range(1):
+        pass
+    return found
+
+
+def in_own_thread(function, *arguments):
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        return pool.submit(function, *arguments).result()
+
+
+assert in_own_thread(looping_over_call) == "looping_over_call"
+assert in_own_thread(looping_over_variable, [1]) is None
+importlib.import_module("sqlite3")
+assert unlisted_cursor() is None
+sys.modules["driver"] = types.ModuleType("driver")
+vars(sys.modules["driver"]).update(apilevel="2.0", Cursor=type(iter(range(1))))
+assert unlisted_cursor() == "builtins.range_iterator"
 
 
 def dropping_after_search():

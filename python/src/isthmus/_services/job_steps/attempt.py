@@ -310,14 +310,20 @@ class JobAttempt:
         # Each waiting task asks, and one look takes in all tasks.
         if now < self._next_look_at:
             return True
-        if place := cleanup.place(running_loop()):
+        loop = running_loop()
+        if place := cleanup.place(loop):
             reason = (
                 f"code around {place} would otherwise run too early. To free the process, wait without "
                 "`with`, `finally`, a handler of more than Exception, asyncio.wait and return_exceptions"
             )
         elif path := resources.locked_file():
             reason = f"the process has a lock on {path}. To free the process, release it before the wait"
-        elif held := finalizers.find(JobAttempt, running_loop()):
+        elif (name := cleanup.loop_without_variable(loop)) and (kind := resources.unlisted_cursor()):
+            reason = (
+                f"a loop of {name} may hold a {kind}, which would close too early. To free the process, "
+                "assign the iterable of each loop there to a variable"
+            )
+        elif held := finalizers.find(JobAttempt, loop):
             reason = (
                 f"{held} would otherwise be finalized too early. To free the process, drop that object "
                 "before the wait, or keep it in an imported module"

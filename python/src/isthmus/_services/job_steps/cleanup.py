@@ -48,6 +48,19 @@ def values_of_job(loop: Any) -> list[object]:
     return [value for frame in own for value in _variables(frame).values()]
 
 
+def loop_without_variable(loop: Any) -> str | None:
+    """The name of a function that may wait in a `for` loop whose iterable is in no variable."""
+    for frame, _ in _frames(loop):
+        if is_machinery(_module(frame)):
+            continue
+        for one, following in pairwise(_decoded(frame.f_code)[0]):
+            if following.opname != "GET_ITER" or following.offset > frame.f_lasti:
+                continue
+            if following.is_jump_target or not any(name in one.opname for name in (*_NAMING, "LOAD_CONST")):
+                return frame.f_code.co_name
+    return None
+
+
 def _variables(frame: FrameType) -> dict[str, object]:
     """Raises `LookupError` if the frame's function would notice that they are read."""
     code = frame.f_code

@@ -21,6 +21,8 @@ from . import cleanup
 
 #: These hold nothing, or only what lasts as long as the process.
 _LEAVES: Final = (str, bytes, int, float, type(None), type, ModuleType, CodeType)
+#: `Py_TPFLAGS_HAVE_GC`: the collector lists the instances of such a type.
+_COLLECTED: Final = 1 << 14
 
 
 def opened(holders: Iterable[object]) -> list[object]:
@@ -53,6 +55,17 @@ def locked_file() -> str | None:
             # The segments of large values have locks too.
             if is_locked and not (path := os.readlink(f"/proc/self/fd/{number}")).startswith("/memfd:"):
                 return path
+    return None
+
+
+def unlisted_cursor() -> str | None:
+    """The name of a database driver's cursor that no search finds while only a loop has it, as in pyodbc."""
+    for module in list(sys.modules.values()):
+        if type(module) is not ModuleType or "apilevel" not in vars(module):
+            continue
+        for kind in list(vars(module).values()):
+            if isinstance(kind, type) and not kind.__flags__ & _COLLECTED and hasattr(kind, "__next__"):
+                return f"{kind.__module__}.{kind.__qualname__}"
     return None
 
 
