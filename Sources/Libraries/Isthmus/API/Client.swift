@@ -47,10 +47,9 @@ public final class Client: Sendable {
         } onCancel: {
             session.requestClose()
         }
-        if let problem {
-            try Task.checkCancellation()
-            throw problem
-        }
+        // A cancellation has closed the session, even if that had just opened.
+        try Task.checkCancellation()
+        if let problem { throw problem }
         ClusterMetrics.attach(session)
         if settings.shipment.packages != nil, settings.purpose != .tasks {
             session.followPackages(in: settings.logger)
