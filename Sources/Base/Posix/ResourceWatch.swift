@@ -10,7 +10,8 @@ package final class ResourceWatch: Sendable {
     private struct Earlier: ~Copyable {
         /// The inodes of the sockets that have received nothing since the watch began.
         var idleSockets: Set<UInt64> = []
-        var children: Set<Int32> = []
+        /// The cpu time of each child. One that has not run since the watch began has done nothing for it.
+        var children: [Int32: Int] = [:]
         /// A pool lends a connection that was open before, so only its traffic shows that it is in use.
         var traffic: Poller?
 
@@ -19,10 +20,14 @@ package final class ResourceWatch: Sendable {
             var found: [UInt64] = []
             let now = MonotonicClock.now
             // The count ends the loop if data keeps arriving.
-            while found.count <= idleSockets.count, let ready = try? traffic?.wait(until: now, now: now),
-                !ready.isEmpty
-            {
-                found += ready.map(\.token)
+            while found.count <= idleSockets.count {
+                do {
+                    guard let ready = try traffic?.wait(until: now, now: now), !ready.isEmpty else { break }
+                    found += ready.map(\.token)
+                } catch {
+                    // Any of them may have had traffic.
+                    return Array(idleSockets)
+                }
             }
             return found
         }
@@ -35,15 +40,16 @@ package final class ResourceWatch: Sendable {
 
     private let earlier: Mutex<Earlier>
 
-    /// - Parameter excusingEarlier: whether the present children do not count, and the present sockets only
-    ///   when they receive something. Locks always count.
+    /// - Parameter excusingEarlier: whether the present children count only when they run, and the present
+    ///   sockets only when they receive something. Locks always count.
     package init(excusingEarlier: Bool) {
         var found = Earlier()
         if excusingEarlier {
-            found.children = Set(Self.children)
+            for child in Self.children { found.children[child] = Self.cpuTime(of: child) }
             let interest: Poller.Readiness = [.readable, .writable, .edgeTriggered]
             for descriptor in Self.descriptors {
                 guard let inode = Self.inode(ofForeignStream: descriptor) else { continue }
+                // A socket that cannot be watched is not noted as idle, so it counts.
                 if found.traffic == nil { found.traffic = try? Poller() }
                 if (try? found.traffic?.watch(descriptor, for: interest, token: inode)) != nil {
                     found.idleSockets.insert(inode)
@@ -68,7 +74,7 @@ package final class ResourceWatch: Sendable {
             earlier.idleSockets.subtract(used)
             return (earlier.idleSockets, earlier.children)
         }
-        if let child = Self.children.first(where: { !children.contains($0) }) {
+        if let child = Self.children.first(where: { children[$0] != Self.cpuTime(of: $0) }) {
             return "the child process \(child)"
         }
         for descriptor in Self.descriptors {
@@ -76,6 +82,7 @@ package final class ResourceWatch: Sendable {
             guard let inode = Self.inode(ofForeignStream: descriptor), !idleSockets.contains(inode) else {
                 continue
             }
+            // A socket without the address of a peer counts too.
             guard let peer = try? tcpAddress(of: descriptor, peer: true), !peer.host.isEmpty,
                 Self.option(SO_DOMAIN, of: descriptor) != AF_UNIX
             else { return "an open socket" }
@@ -95,6 +102,16 @@ package final class ResourceWatch: Sendable {
         return hasAny ? Orphans.children(of: getpid()) : []
     }
 
+    /// In nanoseconds, and 0 if the process has been reaped meanwhile.
+    private static func cpuTime(of process: Int32) -> Int {
+        var clock = clockid_t()
+        var time = timespec()
+        guard unsafe clock_getcpuclockid(process, &clock) == 0, unsafe clock_gettime(clock, &time) == 0 else {
+            return 0
+        }
+        return time.tv_sec * 1_000_000_000 + time.tv_nsec
+    }
+
     private static func inode(ofForeignStream descriptor: Int32) -> UInt64? {
         var status = stat()
         guard option(SO_TYPE, of: descriptor) == Int32(SOCK_STREAM.rawValue),
@@ -112,13 +129,14 @@ package final class ResourceWatch: Sendable {
 
     private static func lockedPath(_ descriptor: Int32) -> String? {
         let locks = KernelFile("/proc/self/fdinfo/\(descriptor)").rows(startingWith: "lock:")
-        // In WAL mode, an idle connection of SQLite keeps shared locks on a few bytes.
-        let isIdle = { (lock: [String]) in lock.contains("READ") && lock.last != "EOF" }
-        guard !locks.allSatisfy(isIdle) else { return nil }
+        guard !locks.isEmpty else { return nil }
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX) + 1)
         guard unsafe readlink("/proc/self/fd/\(descriptor)", &buffer, Int(PATH_MAX)) > 0 else { return nil }
         let path = String(nulTerminated: buffer)
         // The segments of large values have locks.
-        return path.hasPrefix("/memfd:") ? nil : path
+        if path.hasPrefix("/memfd:") { return nil }
+        // In WAL mode, SQLite keeps shared locks on the database and its index, which hold up no writer.
+        let isOfWAL = unsafe path.hasSuffix("-shm") || access(path + "-shm", F_OK) == 0
+        return isOfWAL && locks.allSatisfy { $0.contains("READ") && $0.last != "EOF" } ? nil : path
     }
 }

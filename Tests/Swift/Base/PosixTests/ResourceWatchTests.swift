@@ -39,12 +39,34 @@ import Testing
         }
     }
 
-    @Test func `Each lock counts, except the shared one that an idle database has on a few bytes`() async {
+    @Test func `An earlier child counts once it has run`() async {
+        await #expect(processExitsWith: .success) {
+            let child = unsafe popen("kill -STOP $$; kill -STOP $$", "r")
+            var status: Int32 = 0
+            let process = unsafe waitpid(-1, &status, WUNTRACED)
+            var watch = ResourceWatch(excusingEarlier: true)
+            // The kernel reports the stop just before the child leaves its cpu.
+            while watch.find() != nil { watch = ResourceWatch(excusingEarlier: true) }
+            kill(process, SIGCONT)
+            #expect(unsafe waitpid(process, &status, WUNTRACED) == process)
+            #expect(watch.find() == "the child process \(process)")
+            kill(process, SIGCONT)
+            unsafe pclose(child)
+            #expect(watch.find() == nil)
+        }
+    }
+
+    @Test func `Each lock counts, except the shared one that a database in WAL mode keeps`() async {
         await #expect(processExitsWith: .success) {
             let path = "/tmp/isthmus-watched-\(getpid())"
             let file = unsafe open(path, O_RDWR | O_CREAT, 0o600)
             defer { unsafe unlink(path) }
             let watch = ResourceWatch(excusingEarlier: true)
+            var part = flock(l_type: Int16(F_RDLCK), l_whence: 0, l_start: 0, l_len: 1, l_pid: 0)
+            #expect(unsafe fcntl(file, F_SETLK, &part) == 0)
+            #expect(watch.find() == "a lock on \(path)")
+            close(unsafe open(path + "-shm", O_RDWR | O_CREAT, 0o600))
+            defer { unsafe unlink(path + "-shm") }
             for (kind, length, counts) in [(F_RDLCK, 1, false), (F_WRLCK, 1, true), (F_RDLCK, 0, true)] {
                 var lock = flock(l_type: Int16(kind), l_whence: 0, l_start: 0, l_len: length, l_pid: 0)
                 #expect(unsafe fcntl(file, F_SETLK, &lock) == 0)
