@@ -6,8 +6,8 @@ import TaskModel
 import Wire
 
 extension Limits {
-    /// An executor is not told which tasks are jobs, and watching what one acquires takes longer than a small
-    /// task. So it stops watching a function that it has called this often in a row without a step.
+    /// Watching what a job acquires takes longer than a small job. So an executor stops watching a function
+    /// that it has called this often in a row without a step.
     fileprivate static let watchedCallsMax = 100
 }
 
@@ -130,7 +130,8 @@ final class SwiftExecutor: Sendable {
                 let key = FunctionKey(
                     session: attempt.attempt.task.session, function: attempt.assignment.function)
                 let calls = known.definitions[key]?.callsWithoutSteps ?? 0
-                let exit = AttemptExit(expectingSteps: calls < Limits.watchedCallsMax)
+                let mayHaveSteps = key.session.mayHaveJobs && calls < Limits.watchedCallsMax
+                let exit = AttemptExit(expectingSteps: mayHaveSteps)
                 finish(ending(of: attempt, known, exit))
                 if exit.isTaken { leave() }
                 known.definitions[key]?.callsWithoutSteps = exit.hasSteps ? 0 : calls + 1
