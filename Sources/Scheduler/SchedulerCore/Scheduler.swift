@@ -102,7 +102,6 @@ package struct Scheduler: ~Copyable {
         case .attemptReturned(let task, let attempt, let worker):
             returned(task, attempt, worker, now: now, into: &actions)
         case .taskBlocked(let task, let attempt, let awaited?, let canRunInside):
-            let (task, attempt) = waiter(task, attempt)
             blocked(task, attempt, on: awaited, canRunInside: canRunInside, now: now, into: &actions)
         case .taskBlocked(let task, let attempt, nil, _):
             let (task, attempt) = waiter(task, attempt)

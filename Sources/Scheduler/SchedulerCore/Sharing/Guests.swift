@@ -172,8 +172,10 @@ extension Scheduler {
 
     /// Refuses the call that closes a cycle: an actor that runs one call at a time waits for it, directly or
     /// through other tasks and actors, and it is queued at this very actor.
+    /// - Parameter caller: the call that waits, or the host if the wait is outside of its calls.
     mutating func breakCycle(
-        of host: TaskRow, awaiting awaited: TaskRow, now: Instant, into actions: inout [Action]
+        of host: TaskRow, in caller: TaskRow, awaiting awaited: TaskRow, now: Instant,
+        into actions: inout [Action]
     ) {
         guard shared.isActorHost(host), shared[groupOf: host].kind.concurrency == 1 else { return }
         var task = awaited
@@ -183,6 +185,13 @@ extension Scheduler {
             if shared.isCall(task), shared[task].group == shared[host].group {
                 // Reports of waits that are over may still be on their way.
                 guard now - row.submitted >= Limits.actorCycleGrace else { return }
+                // A worker may report a call as started before it learns that a direct call is ahead of it.
+                // If another call waits, that one runs, and this one cannot have started.
+                if tasks[task].flags.contains(.started), tasks[task].phase.name == .assigned,
+                    caller == host || caller == task
+                {
+                    return
+                }
                 return refuse(call: task, now: now, into: &actions)
             }
             task = next(after: task)
@@ -202,7 +211,7 @@ extension Scheduler {
 
     private mutating func refuse(call task: TaskRow, now: Instant, into actions: inout [Action]) {
         if case .assigned(let holding) = tasks[task].phase {
-            guard tasks[task].flags.isDisjoint(with: [.started, .retracting]) else { return }
+            guard !tasks[task].flags.contains(.retracting) else { return }
             shared[task].isRefused = true
             retract(task, from: holding.worker, into: &actions)
         } else if tasks[task].phase.name == .ready {

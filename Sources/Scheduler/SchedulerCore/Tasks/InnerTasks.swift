@@ -16,13 +16,16 @@ extension Scheduler {
     /// The task waits for `awaited`.
     /// - canRunInside: whether its client can run this task or its dependencies itself.
     mutating func blocked(
-        _ handle: TaskHandle, _ attempt: UInt32, on awaited: TaskHandle, canRunInside: Bool, now: Instant,
+        _ caller: TaskHandle, _ attempt: UInt32, on awaited: TaskHandle, canRunInside: Bool, now: Instant,
         into actions: inout [Action]
     ) {
+        let (handle, attempt) = waiter(caller, attempt)
         guard note(handle, attempt, awaits: awaited), let worker = tasks[handle.row].phase.holding?.worker
         else { return blocked(handle, attempt, into: &actions) }
         started(handle, attempt, workers.handle(worker), into: &actions)
-        if shared.isInUse { breakCycle(of: handle.row, awaiting: awaited.row, now: now, into: &actions) }
+        if shared.isInUse {
+            breakCycle(of: handle.row, in: caller.row, awaiting: awaited.row, now: now, into: &actions)
+        }
         guard isLive(awaited) else { return }
         let stuck = neverStarting(for: awaited.row, now: now)
         if stuck != .none {
