@@ -158,6 +158,8 @@ def the_rest():
     for command in ("enable_events", "disable_events", "disable_events"):
         note("control", command)
     clock.apply_async(task_id="quiet").get(SECONDS)
+    # Celery stores the result before it decides whether to send the event.
+    until(lambda: not run("inspect", "active"))
     note("control", "enable_events")
     note_end(clock.apply_async(task_id="loud"), "task-succeeded")
     seen.append([one["type"] for one in events if one.get("uuid") == "quiet"])

@@ -31,7 +31,8 @@ def test_random_programs_end_rightly(first):
     ("script", "problem"),
     [
         ("echo ended; exit 3", "exited with 3"),
-        ("sleep 60 & echo ended", "left the processes"),
+        # The child runs no other program, because a process shows no variables during `exec`.
+        ('mkfifo "$0.fifo"; (read line < "$0.fifo") & echo ended', "left the processes"),
         ("", "its end"),
     ],
 )
