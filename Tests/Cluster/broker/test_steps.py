@@ -252,10 +252,10 @@ def test_a_job_gives_up_its_process_if_a_module_keeps_the_object_with_a_finalize
 @pytest.mark.parametrize(
     ("what", "words"),
     [
-        ("file", "_io.FileIO"),
+        ("file", "a lock on /"),
         ("file of module", "a lock on /"),
         ("transaction", "a lock on /"),
-        ("socket", "socket.socket"),
+        ("socket", "an open socket"),
         ("compiled", "pyarrow.lib.OSFile"),
     ],
 )

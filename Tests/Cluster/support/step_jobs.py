@@ -5,15 +5,19 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import fcntl
+import http.client
 import logging
 import os
+import select
 import signal
 import socket
 import sqlite3
+import subprocess
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from datetime import timedelta
+from pathlib import Path
 
 import cluster_tasks as tasks
 
@@ -204,8 +208,8 @@ def holding(folder, what):
         held = (folder / "lock").open("w")
         fcntl.flock(held, fcntl.LOCK_SH)
     elif what == "file of module":
-        _OPEN.append((folder / "lock").open("w"))
-        fcntl.flock(_OPEN[-1], fcntl.LOCK_EX)
+        _OPEN.append((folder / "lock").open("w+"))
+        fcntl.lockf(_OPEN[-1], fcntl.LOCK_SH, 1)
     elif what == "transaction":
         held = sqlite3.connect(folder / "lock")
         held.execute("begin immediate")
@@ -229,6 +233,89 @@ def keeping_resources_in_module(folder):
     _STAGES.append((database, held, pa.array([1])))
     with (folder / "closed").open("w") as closed:
         fcntl.flock(closed, fcntl.LOCK_EX)
+    sleep("long", DAY)
+
+
+_POOL = {}
+
+
+def _await_idle(child):
+    """A child that still runs when a job begins counts as used."""
+    while ") S " not in Path(f"/proc/{child}/stat").read_text():
+        os.sched_yield()
+
+
+def use_pool(address):
+    """Exchange a line with a server or a child process, which this module keeps, like a pool."""
+    if address not in _POOL:
+        if address == "child":
+            _POOL[address] = subprocess.Popen("cat", stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        else:
+            _POOL[address] = socket.socket(socket.AF_UNIX if isinstance(address, str) else socket.AF_INET)
+            _POOL[address].connect(address)
+    if address == "child":
+        _POOL[address].stdin.write(b"\n")
+        _POOL[address].stdout.read(1)
+        _await_idle(_POOL[address].pid)
+    else:
+        _POOL[address].send(b"\n")
+        _POOL[address].recv(1)
+    return os.getpid()
+
+
+def sleeping_beside_pool(folder, address, uses):
+    note(folder, str(os.getpid()))
+    if uses:
+        _note_next_warning(folder)
+        use_pool(address)
+    sleep("long", DAY)
+
+
+async def sleeping_beside_pool_async(folder, address, uses):
+    note(folder, str(os.getpid()))
+    if uses:
+        _note_next_warning(folder)
+        use_pool(address)
+    await isthmus.sleep_async("long", DAY)
+
+
+def sleeping_after_pool_has_expired(folder, address):
+    note(folder, str(os.getpid()))
+    select.select([_POOL[address]], [], [])
+    sleep("long", DAY)
+
+
+def leave_pool_of_processes():
+    _POOL["processes"] = ProcessPoolExecutor(1)
+    _await_idle(_POOL["processes"].submit(os.getpid).result())
+
+
+def sleeping_with_lock_of_module(folder):
+    _note_next_warning(folder)
+    lock = _POOL.setdefault("lock", threading.Lock())
+    lock.acquire()
+    sleep("long", DAY)
+    lock.release()
+
+
+def sleeping_beside_thread(folder):
+    _note_next_warning(folder)
+    is_over = threading.Event()
+    threading.Thread(target=is_over.wait, name="uploader", daemon=False).start()
+    sleep("long", DAY)
+    is_over.set()
+
+
+def sleeping_after_cache():
+    isthmus.get_client().cache("prices").put("tea", 4.5)
+    sleep("long", DAY)
+
+
+def sleeping_after_request(address):
+    connection = _POOL["http"] = http.client.HTTPConnection(*address)
+    connection.request("GET", "/")
+    connection.getresponse().read()
+    assert connection.sock
     sleep("long", DAY)
 
 

@@ -1,7 +1,6 @@
 """A program that waits in every kind of block, and compares what is predicted with what then runs."""
 
 import asyncio
-import concurrent.futures
 import contextlib
 import fcntl
 import gc
@@ -22,8 +21,7 @@ import weakref  # noqa: F401 (the jobs use it)
 sys.modules["isthmus"] = types.ModuleType("isthmus")
 sys.modules["isthmus"].__path__ = [sys.argv[1]]
 place = importlib.import_module("isthmus.cleanup").place
-loop_without_variable = importlib.import_module("isthmus.cleanup").loop_without_variable
-unlisted_cursor = importlib.import_module("isthmus.resources").unlisted_cursor
+place_before_release = importlib.import_module("isthmus.cleanup").place_before_release
 find = importlib.import_module("isthmus.finalizers").find
 
 #: Each has `$` where the job waits. They run nothing early, unless `ran` is in them.
@@ -132,12 +130,21 @@ class Plain:
     pass
 
 
+def entered(manager):
+    stack = contextlib.ExitStack()
+    stack.enter_context(manager)
+    return stack
+
+
 #: Each runs code when the job is dropped, unless the second item is False.
 HOLDERS = [
     ("for _ in enumerate(staged(ran)):\n $", True),
     ("rows = staged(ran)\nnext(rows)\n$", True),
     ("rows = staged(ran)\n$", False),
     ("stage = Stage(ran)\n$", True),
+    ("manager = contextlib.contextmanager(staged)(ran)\n$", False),
+    ("manager = contextlib.contextmanager(staged)(ran)\nmanager.__enter__()\n$", True),
+    ("print(entered(contextlib.contextmanager(staged)(ran)), (\n$\n))", True),
     # An earlier search does not hide what has changed since.
     ("find(Plain)\nstage = Stage(ran)\n$", True),
     ("find(Plain)\nstage = Stage(ran)\ngc.collect(0)\n$", True),
@@ -221,6 +228,9 @@ for make in locked, tempfile.TemporaryFile, socket.socket:
     assert found_with(wrapped(make()))
     assert found_with(closed(make())) is None
     assert found_with(kept(make())) is None
+for method in "close", "__exit__":
+    compiled = type("Transaction", (), {"__module__": "driver", method: print})
+    assert found_with(compiled()) == "an instance of driver.Transaction"
 for harmless in sys.stderr, io.FileIO(__file__), io.BytesIO(), Candle(1, 2):
     assert found_with(harmless) is None
 
@@ -256,32 +266,15 @@ class OpeningLate:
 assert found_in_loop(OpeningLate, is_old=False)
 
 
-def looping_over_call():
-    for _ in range(1):
-        found = loop_without_variable(None)
-    return found
+def locking(lock):
+    before = place_before_release(None)
+    lock.acquire()
+    between = place_before_release(None)
+    lock.release()
+    return before, bool(between), place_before_release(None)
 
 
-def looping_over_variable(items):
-    for _ in items:
-        found = loop_without_variable(None)
-    for _ in range(1):
-        pass
-    return found
-
-
-def in_own_thread(function, *arguments):
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        return pool.submit(function, *arguments).result()
-
-
-assert in_own_thread(looping_over_call) == "looping_over_call"
-assert in_own_thread(looping_over_variable, [1]) is None
-importlib.import_module("sqlite3")
-assert unlisted_cursor() is None
-sys.modules["driver"] = types.ModuleType("driver")
-vars(sys.modules["driver"]).update(apilevel="2.0", Cursor=type(iter(range(1))))
-assert unlisted_cursor() == "builtins.range_iterator"
+assert locking(threading.Lock()) == (None, True, None)
 
 
 def dropping_after_search():
@@ -301,6 +294,23 @@ def passing_its_arguments(first):
 # The search changes nothing that the job can notice.
 assert dropping_after_search() == [1]
 assert passing_its_arguments(1) == {"first": 1}
+
+
+def stay_in_block():
+    with contextlib.contextmanager(globals()["staged"])(int):
+        has_entered.set()
+        may_leave.wait()
+
+
+# The block of another thread does not end with the job.
+has_entered = threading.Event()
+may_leave = threading.Event()
+staying = threading.Thread(target=stay_in_block, daemon=True)
+staying.start()
+has_entered.wait()
+assert find(Plain) is None
+may_leave.set()
+staying.join()
 
 
 def build_tuples():

@@ -6,6 +6,8 @@ import functools
 import os
 import sys
 
+from isthmus_bridge.runtime import resource_watch
+
 __all__ = ["installed", "keep"]
 
 
@@ -16,9 +18,11 @@ def keep() -> None:
 
     lock = os.path.join(os.path.dirname(sys.prefix), "use")
     try:
-        fcntl.flock(os.open(lock, os.O_RDWR), fcntl.LOCK_SH)
+        descriptor = os.open(lock, os.O_RDWR)
     except FileNotFoundError:
         raise RuntimeError(f"{sys.prefix} does not have the client's packages: was it removed?") from None
+    resource_watch.ignore(descriptor)
+    fcntl.flock(descriptor, fcntl.LOCK_SH)
 
 
 @functools.cache

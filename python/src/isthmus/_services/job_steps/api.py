@@ -43,9 +43,13 @@ class Step(Generic[T]):
 
         So that no cleanup runs early, a job keeps its process while it waits inside `with`, or a `try` with
         `finally` or with a handler of more than `Exception`, or by `asyncio.wait` or `return_exceptions`,
-        and while its process has an object with a finalizer that no imported module keeps: one with `__del__`
-        or a weak reference's callback, a generator inside such code, a socket, a temporary or locked file,
-        or a compiled object with `close`. So does any exclusive lock on a file. It warns after a minute.
+        or between `acquire` and `release` in one function. It keeps it while the process has an object with a
+        finalizer that no imported module keeps: one with `__del__` or a weak reference's callback, a
+        generator inside such code, a socket, a temporary file, or a compiled object with `close` or
+        `__exit__`. Whoever keeps them, a lock on a file counts too, and so does a child process or connection
+        that any code of the process has used during the attempt, except an idle one of `http.client`. So
+        export telemetry by HTTP rather than gRPC. The job warns after a minute.
+
         A job also keeps its process if it has `idempotent=False`, and while it holds a lock of the cluster,
         has an unfinished nested task or a busy thread, or its event loop waits for a timer or a socket.
         Otherwise its objects are freed, as at the end of any function.

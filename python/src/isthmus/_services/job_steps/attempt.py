@@ -9,7 +9,7 @@ from concurrent.futures import CancelledError
 from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.base.exceptions import Suspension
-from isthmus_bridge.runtime import guests, task_end
+from isthmus_bridge.runtime import guests, resource_watch, task_end
 
 from ..._base import current
 from ..._base.limits import CLOSE_CALLS_SECONDS, LEND_AFTER_SECONDS
@@ -24,7 +24,7 @@ from ..handle import calls_of, packed
 from ..job_calls import SERVICE, kept_record, outcome_of, request
 from ..limits import MESSAGE_BYTES_MAX
 from ..steps import run
-from . import cleanup, finalizers, idleness, limits, resources
+from . import cleanup, finalizers, idleness, limits, process_resources
 from .requests import Request, Requests
 
 if TYPE_CHECKING:
@@ -86,6 +86,8 @@ class JobAttempt:
         self.requests = Requests(calls.engine)
         self.task = f"{attempt[0]:016x}-{attempt[1]}"
         self._attempt = attempt
+        self._period = (guests.running() or resource_watch.watch).period
+        resource_watch.watch.note_steps(attempt[0])
         self._lock = threading.RLock()
         self._count = 0
         #: The steps whose outcomes the job has not read, and those for which it waits.
@@ -302,8 +304,12 @@ class JobAttempt:
             return False
         if self.calls.holds_locks(self._attempt) or (blocked is not None and blocked.subtasks.oldest()):
             return False
-        is_own = self._is_ending or idleness.is_thread_of_job()
-        return is_own and not idleness.has_busy_threads(self._users) and not self._has_cleanup()
+        if not (self._is_ending or idleness.is_thread_of_job()):
+            return False
+        if thread := idleness.busy_thread(self._users):
+            self._warn_if_long(f"the thread {thread.name!r} may be working for it")
+            return False
+        return not self._has_cleanup()
 
     def _has_cleanup(self) -> bool:
         now = time.monotonic()
@@ -316,12 +322,12 @@ class JobAttempt:
                 f"code around {place} would otherwise run too early. To free the process, wait without "
                 "`with`, `finally`, a handler of more than Exception, asyncio.wait and return_exceptions"
             )
-        elif path := resources.locked_file():
-            reason = f"the process has a lock on {path}. To free the process, release it before the wait"
-        elif (name := cleanup.loop_without_variable(loop)) and (kind := resources.unlisted_cursor()):
+        elif place := cleanup.place_before_release(loop):
+            reason = f"a lock would stay acquired at {place}. To free the process, release it before the wait"
+        elif used := process_resources.find(self._period):
             reason = (
-                f"a loop of {name} may hold a {kind}, which would close too early. To free the process, "
-                "assign the iterable of each loop there to a variable"
+                f"{used} could otherwise end too early. To free the process, use it only in steps, or end it "
+                "before the wait"
             )
         elif held := finalizers.find(JobAttempt, loop):
             reason = (
@@ -332,10 +338,13 @@ class JobAttempt:
             return False
         took = time.monotonic() - now
         self._next_look_at = now + max(limits.PATIENCE_SECONDS, took / limits.LOOKING_SHARE_MAX)
-        end = max(now, *(step.due for step in self._awaited))
+        self._warn_if_long(reason)
+        return True
+
+    def _warn_if_long(self, reason: str) -> None:
+        end = max(time.monotonic(), *(step.due for step in self._awaited))
         if end - self._active_at > limits.KEPT_WARNING_SECONDS:
             self.warn(f"a job keeps its process during a long wait, because {reason}")
-        return True
 
     def _is_alone(self) -> bool:
         """Whether this wait is all that the job does."""

@@ -14,9 +14,11 @@ import inspect
 import sys
 from collections.abc import Iterator
 from itertools import pairwise
-from types import CodeType, FrameType
+from types import AsyncGeneratorType, CodeType, FrameType, GeneratorType
 from typing import Any, Final
 
+#: The attribute in which each kind of generator has its frame.
+FRAMES: Final[dict[type, str]] = {GeneratorType: "gi_frame", AsyncGeneratorType: "ag_frame"}
 #: The handlers of these packages are made for such an exception.
 _MACHINERY: Final = ("isthmus", "isthmus_bridge", "asyncio")
 _CODES_KEPT_MAX: Final = 256
@@ -30,6 +32,7 @@ _HARMLESS: Final = frozenset({
 _NAMING: Final = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF", "LOAD_FAST")
 #: They jump to the next `except` clause if the exception does not match.
 _MATCHING: Final = ("JUMP_IF_NOT_EXC_MATCH", "POP_JUMP_FORWARD_IF_FALSE", "POP_JUMP_IF_FALSE")
+_LOCKING: Final = ("acquire", "release")
 _GIVING_LOCALS: Final = frozenset({"locals", "vars"})
 #: These types hide the coroutine or the generator that they run.
 _WRAPPERS: Final = ("coroutine_wrapper", "async_generator_asend", "async_generator_athrow", "anext_awaitable")
@@ -42,23 +45,23 @@ def place(loop: Any) -> str | None:
     return found and f"{found.f_code.co_filename}:{found.f_lineno}"
 
 
+def place_before_release(loop: Any) -> str | None:
+    """The file and line of a wait between `acquire` and `release`. The next attempt would wait for ever."""
+    for frame, _ in _frames(loop):
+        code = frame.f_code
+        if is_machinery(_module(frame)) or not set(_LOCKING).issubset(code.co_names):
+            continue
+        passed = (one for one in _decoded(code)[0] if one.offset <= frame.f_lasti)
+        calls = [one.argval for one in passed if one.opcode in dis.hasname and one.argval in _LOCKING]
+        if calls[-1:] == ["acquire"]:
+            return f"{code.co_filename}:{frame.f_lineno}"
+    return None
+
+
 def values_of_job(loop: Any) -> list[object]:
     """The values of the user's variables in this thread and in the tasks of `loop`."""
     own = (frame for frame, _ in _frames(loop) if not is_machinery(_module(frame)))
     return [value for frame in own for value in _variables(frame).values()]
-
-
-def loop_without_variable(loop: Any) -> str | None:
-    """The name of a function that may wait in a `for` loop whose iterable is in no variable."""
-    for frame, _ in _frames(loop):
-        if is_machinery(_module(frame)):
-            continue
-        for one, following in pairwise(_decoded(frame.f_code)[0]):
-            if following.opname != "GET_ITER" or following.offset > frame.f_lasti:
-                continue
-            if following.is_jump_target or not any(name in one.opname for name in (*_NAMING, "LOAD_CONST")):
-                return frame.f_code.co_name
-    return None
 
 
 def _variables(frame: FrameType) -> dict[str, object]:

@@ -14,12 +14,11 @@ import sys
 import weakref
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, compress, starmap
-from types import AsyncGeneratorType, CoroutineType, FunctionType, GeneratorType, ModuleType
+from types import CoroutineType, FrameType, FunctionType, MethodType, ModuleType
 from typing import Any, Final
 
 from . import cleanup, resources
 
-_FRAMES: Final[dict[type, str]] = {GeneratorType: "gi_frame", AsyncGeneratorType: "ag_frame"}
 #: The callbacks of these modules only tidy their own tables, or end idle threads.
 _TIDYING: Final = ("weakref", weakref.WeakSet.__module__, "threading", "logging", "concurrent.futures.thread")
 _TARGET: Final = re.compile(r" to (?!NoneType ).* at (0x[0-9a-f]+)>$")
@@ -117,7 +116,13 @@ def _children(parent: object) -> list[Any]:
 def _finalized(generations: Sequence[tuple[int, ...]]) -> dict[int, str]:
     """Like `_look`, but also has the iterators that may yet enter a handler or open a file, undescribed."""
     found: dict[int, str] = {}
-    instances = _instances(lambda kind: _may_finalize(kind) or _is_iterator(kind), generations)
+    instances = instances_of(
+        lambda kind: _may_finalize(kind) or _is_iterator(kind) or resources.is_manager(kind), generations
+    )
+    # Other threads stay in `with` for good, as those of Sentry do. If the frame that has a manager is the
+    # job's, either `cleanup` finds the block, or `resources` finds the variable.
+    in_blocks = {id(resources.generator_of(one)) for one in instances if _is_only_in_frames(one, instances)}
+    instances = [one for one in instances if id(one) not in in_blocks]
     for one in instances:
         kind = type(one)
         if issubclass(kind, weakref.ref):
@@ -128,8 +133,8 @@ def _finalized(generations: Sequence[tuple[int, ...]]) -> dict[int, str]:
             # knows its callback.
             if any(map(_does_work, gc.get_referents(one))) and (match := _TARGET.search(repr(one))):
                 found[int(match[1], 16)] = "the target of a weakref.proxy with a callback"
-        elif kind in _FRAMES:
-            frame = getattr(one, _FRAMES[kind])
+        elif kind in cleanup.FRAMES:
+            frame = getattr(one, cleanup.FRAMES[kind])
             if frame is not None and not cleanup.is_machinery(frame.f_globals.get("__name__")):
                 place = f"the generator at {frame.f_code.co_filename}:{frame.f_lineno}"
                 found[id(one)] = found.get(id(one)) or (place if cleanup.has_cleanup(frame) else "")
@@ -141,6 +146,18 @@ def _finalized(generations: Sequence[tuple[int, ...]]) -> dict[int, str]:
     return found | _opened([one for one in instances if _is_iterator(type(one))])
 
 
+def _is_only_in_frames(manager: object, listing: list[Any]) -> bool:
+    """Whether this is an entered manager that no object holds, apart from `listing` and its bound methods."""
+    if not (resources.is_manager(type(manager)) and resources.is_entered(manager)):
+        return False
+    holders = [one for one in gc.get_referrers(manager) if one is not listing and type(one) is not FrameType]
+    if any(type(one) is not MethodType for one in holders):
+        return False
+    # With `*holders`, Python 3.13 would find the tuple of the arguments.
+    outer = [one for method in holders for one in gc.get_referrers(method)]
+    return all(one is holders or type(one) is FrameType for one in outer)
+
+
 def _opened(holders: list[object]) -> dict[int, str]:
     return {id(one): _instance(one) for one in resources.opened(holders)}
 
@@ -149,7 +166,7 @@ def _is_iterator(kind: type) -> bool:
     return kind not in weakref.ProxyTypes and (hasattr(kind, "__next__") or hasattr(kind, "__anext__"))
 
 
-def _instances(is_chosen: Callable[[type], bool], generations: Sequence[tuple[int, ...]]) -> list[Any]:
+def instances_of(is_chosen: Callable[[type], bool], generations: Sequence[tuple[int, ...]]) -> list[Any]:
     """No Python code runs while all objects are listed.
 
     Another thread could run otherwise, and CPython fails to build a tuple that such a list refers to.
@@ -164,7 +181,7 @@ def _instances(is_chosen: Callable[[type], bool], generations: Sequence[tuple[in
 
 
 def _may_finalize(kind: type) -> bool:
-    if kind in _FRAMES or issubclass(kind, (weakref.ref, *weakref.ProxyTypes)):
+    if kind in cleanup.FRAMES or issubclass(kind, (weakref.ref, *weakref.ProxyTypes)):
         return True
     finalizer = getattr(kind, "__del__", None)
     if finalizer is None or cleanup.is_machinery(kind.__module__):

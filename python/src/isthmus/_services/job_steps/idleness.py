@@ -24,8 +24,8 @@ def is_thread_of_job() -> bool:
     return thread is threading.main_thread() or (guest is not None and guest.runner == thread.ident)
 
 
-def has_busy_threads(users: Collection[threading.Thread]) -> bool:
-    """Whether another thread is at work. A daemon counts only if it is among the `users` of steps."""
+def busy_thread(users: Collection[threading.Thread]) -> threading.Thread | None:
+    """Another thread that is at work. A daemon counts only if it is among the `users` of steps."""
     own = threading.current_thread(), threading.main_thread()
     others = [one for one in threading.enumerate() if one not in own and (not one.daemon or one in users)]
     frames = sys._current_frames() if others else {}
@@ -33,9 +33,11 @@ def has_busy_threads(users: Collection[threading.Thread]) -> bool:
         frame = frames.get(thread.ident or 0)
         # Earlier tasks leave the idle threads of pools behind.
         place = frame and (frame.f_globals.get("__name__"), frame.f_code.co_name)
-        if place != ("concurrent.futures.thread", "_worker"):
-            return True
-    return False
+        # A pool of processes has a thread with this attribute, also in joblib.
+        has_no_work = getattr(thread, "pending_work_items", None) == {}
+        if place != ("concurrent.futures.thread", "_worker") and not has_no_work:
+            return thread
+    return None
 
 
 def has_other_tasks(loop: Any) -> bool:

@@ -6,7 +6,6 @@ search begins at what the job holds.
 
 from __future__ import annotations
 
-import contextlib
 import gc
 import io
 import os
@@ -21,12 +20,10 @@ from . import cleanup
 
 #: These hold nothing, or only what lasts as long as the process.
 _LEAVES: Final = (str, bytes, int, float, type(None), type, ModuleType, CodeType)
-#: `Py_TPFLAGS_HAVE_GC`: the collector lists the instances of such a type.
-_COLLECTED: Final = 1 << 14
 
 
 def opened(holders: Iterable[object]) -> list[object]:
-    """The sockets, compiled objects with `close`, and temporary or locked files to which `holders` lead."""
+    """The sockets, managers, closable compiled objects and temporary or locked files that `holders` reach."""
     found: list[object] = []
     seen: set[int] = set()
     level = list(holders)
@@ -40,36 +37,26 @@ def opened(holders: Iterable[object]) -> list[object]:
     return found
 
 
-def locked_file() -> str | None:
-    """The path of a file on which this process has an exclusive lock, as SQLite has in a transaction.
-
-    If a module keeps the file open, the next task of the process would have the lock together with the job.
-    """
-    for number in os.listdir("/proc/self/fd"):
-        # Another thread may close the descriptor.
-        with contextlib.suppress(OSError):
-            mode = os.fstat(int(number)).st_mode
-            if not (stat.S_ISREG(mode) or stat.S_ISDIR(mode)):
-                continue
-            is_locked = b" WRITE " in _description(int(number))
-            # The segments of large values have locks too.
-            if is_locked and not (path := os.readlink(f"/proc/self/fd/{number}")).startswith("/memfd:"):
-                return path
-    return None
+def is_manager(kind: type) -> bool:
+    """Whether `contextmanager` or `asynccontextmanager` makes instances of it."""
+    return kind.__module__ == "contextlib" and kind.__name__.endswith("GeneratorContextManager")
 
 
-def unlisted_cursor() -> str | None:
-    """The name of a database driver's cursor that no search finds while only a loop has it, as in pyodbc."""
-    for module in list(sys.modules.values()):
-        if type(module) is not ModuleType or "apilevel" not in vars(module):
-            continue
-        for kind in list(vars(module).values()):
-            if isinstance(kind, type) and not kind.__flags__ & _COLLECTED and hasattr(kind, "__next__"):
-                return f"{kind.__module__}.{kind.__qualname__}"
-    return None
+def generator_of(manager: object) -> Any:
+    """None while another thread is still making the manager."""
+    return getattr(manager, "gen", None)
 
 
-def _description(descriptor: int) -> bytes:
+def is_entered(manager: object) -> bool:
+    """Whether its generator has code to run when it is dropped."""
+    generator = generator_of(manager)
+    frame = getattr(generator, cleanup.FRAMES.get(type(generator), "gi_frame"), None)
+    if frame is None or cleanup.is_machinery(frame.f_globals.get("__name__")):
+        return False
+    return cleanup.has_cleanup(frame)
+
+
+def description(descriptor: int) -> bytes:
     """The kernel's text has a line for each lock that was taken through this descriptor."""
     with open(f"/proc/self/fdinfo/{descriptor}", "rb", 0) as info:
         return info.read()
@@ -85,10 +72,11 @@ def _is_globals(one: object) -> bool:
 
 
 def _is_closable(kind: type) -> bool:
-    if issubclass(kind, (io.FileIO, socket.socket)):
+    if issubclass(kind, (io.FileIO, socket.socket)) or is_manager(kind):
         return True
     for base in kind.__mro__:
-        close = vars(base).get("close")
+        # A transaction of LMDB has no `close`, and ends when it is dropped.
+        close = vars(base).get("close") or vars(base).get("__exit__") or vars(base).get("__aexit__")
         is_compiled = callable(close) and not isinstance(close, FunctionType)
         if is_compiled and str(base.__module__).partition(".")[0] not in sys.stdlib_module_names:
             return True
@@ -98,6 +86,8 @@ def _is_closable(kind: type) -> bool:
 def _holds_something(one: Any) -> bool:
     if isinstance(one, socket.socket):
         return one.fileno() >= 0
+    if is_manager(type(one)):
+        return is_entered(one)
     closed = getattr(one, "closed", False)
     if isinstance(closed, int) and closed:
         return False
@@ -105,4 +95,4 @@ def _holds_something(one: Any) -> bool:
         return True
     # Closing an ordinary file loses nothing, and compiled code keeps some out of sight, such as fonts.
     status = os.fstat(one.fileno())
-    return not (stat.S_ISREG(status.st_mode) and status.st_nlink) or b"\nlock:" in _description(one.fileno())
+    return not (stat.S_ISREG(status.st_mode) and status.st_nlink) or b"\nlock:" in description(one.fileno())
