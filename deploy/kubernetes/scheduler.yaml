@@ -37,7 +37,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: scheduler
-          image: isthmus:0.5.0
+          image: isthmus:0.6.0
           args:
             - scheduler
             - --directory=/home/isthmus/sockets

@@ -24,7 +24,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: worker
-          image: isthmus:0.5.0
+          image: isthmus:0.6.0
           args:
             - worker
             - --connect=tcp://isthmus-scheduler:7077

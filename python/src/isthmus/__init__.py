@@ -109,7 +109,7 @@ if TYPE_CHECKING:
 
 _register_with_joblib()
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 __all__ = [
     "ALL_COMPLETED",
