@@ -72,11 +72,32 @@ package struct ChildProcess: ~Copyable {
     private static func watch(_ process: pid_t, _ path: String) throws(PosixError) -> FileDescriptor {
         let pidfd = cposix_pidfd_open(process)
         guard pidfd < 0 else { return FileDescriptor(owning: pidfd) }
-        let failure = PosixError("pidfd_open of \(path)")
+        let failure = watchFailure(of: path)
         kill(-process, SIGKILL)
         _ = waitpid(process, nil, 0)
         forget(process)
         throw failure
+    }
+
+    /// Throws if the system does not let this process watch children. A server that will start children
+    /// calls it first, so that it fails at its start and not at its first task.
+    package static func requireWatching() throws(PosixError) {
+        let pidfd = cposix_pidfd_open(getpid())
+        guard pidfd >= 0 else { throw watchFailure(of: "this process") }
+        close(pidfd)
+    }
+
+    /// The error of a `pidfd_open` that has just failed.
+    private static func watchFailure(of process: String) -> PosixError {
+        let code = errno
+        // The kernel itself never answers with EPERM or EACCES; a filter of system calls does.
+        guard code == ENOSYS || code == EPERM || code == EACCES else {
+            return PosixError("pidfd_open of \(process)", code: code)
+        }
+        return PosixError(
+            "\(PosixError("the system call pidfd_open is not available", code: code)). Isthmus needs it to "
+                + "watch its processes: use Linux 5.3 or later, and allow the call in the seccomp profile "
+                + "or sandbox", code: 0)
     }
 
     deinit {

@@ -37,7 +37,7 @@ enum OwnCluster {
         }
         guard let python else {
             throw IsthmusError.connection(
-                "there is no python3 on the PATH: install Python 3.10 or later, or give its path as python:")
+                "there is no python3 on the PATH: install Python 3.10 to 3.14, or give its path as python:")
         }
         if let folder = ProgramBundle.wantedFolder {
             ProgramBundle.make(

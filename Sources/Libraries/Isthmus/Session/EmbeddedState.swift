@@ -21,7 +21,8 @@ struct EmbeddedState: Sendable {
         guard let taken else {
             throw .connection(
                 "the state folder \(path) is in use by another program or client: end it first, or choose "
-                    + "another folder. To share the jobs, connect both to `isthmus up --state \(path)`")
+                    + "another folder. To share the jobs, connect both to `isthmus up --state \(path)`. "
+                    + "On Kubernetes, give the Deployment one replica and the strategy Recreate")
         }
         lock = taken
     }

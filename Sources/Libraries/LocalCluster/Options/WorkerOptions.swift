@@ -240,6 +240,7 @@ package struct WorkerOptions: ParsableArguments {
     package func configuration(
         scheduler: String, name: String, own: BuiltInExecutor? = nil, library: String? = nil
     ) throws -> WorkerConfiguration {
+        try ChildProcess.requireWatching()
         let interpreter = try python.choose()
         let place =
             try own.map { (executor: $0.command[0], bridge: $0.bridge) }

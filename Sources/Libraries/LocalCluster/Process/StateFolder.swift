@@ -38,7 +38,8 @@ enum StateFolder {
                 let holder = Int32(String(decoding: digits, as: UTF8.self)).map { " (process \($0))" }
                 throw CommandFailure(
                     "the state folder \(path) is in use by another cluster\(holder ?? ""): stop it, connect "
-                        + "to its address, or choose another folder")
+                        + "to its address, or choose another folder. On Kubernetes, give the Deployment one "
+                        + "replica and the strategy Recreate")
             }
             folder.unlock()
         } catch let error as PosixError {

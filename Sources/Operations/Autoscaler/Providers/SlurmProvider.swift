@@ -9,6 +9,10 @@ package struct SlurmProvider: NodeProvider {
     private let hidden = inheritedEnvironment().map { String($0.prefix { $0 != "=" }) }
         .filter(SlurmProvider.disturbs)
 
+    /// The generic resources that give a job a GPU. Slurm refuses a job that asks for `gpu` together with
+    /// `shard` or `mps`, which are parts of one.
+    private static let gpuNames: Set<Substring> = ["gpu", "shard", "mps"]
+
     /// The script is always the same, so that no value is read by a shell.
     private static let script = "#!/bin/sh\nexec \"$@\"\n"
 
@@ -35,8 +39,8 @@ package struct SlurmProvider: NodeProvider {
             ].joined())
     }
 
-    /// Adds the GPUs to the generic resources that the options ask for, unless these have GPUs. `sbatch`
-    /// reads only the last `--gres`, and `SBATCH_GRES` only if there is none.
+    /// Adds the GPUs to the generic resources that the options ask for, unless these have GPUs or parts
+    /// of one. `sbatch` reads only the last `--gres`, and `SBATCH_GRES` only if there is none.
     private static func merging(_ gpus: [String], into options: [String]) -> [String] {
         if gpus.isEmpty { return options }
         var list = environmentVariable("SBATCH_GRES") ?? ""
@@ -54,7 +58,7 @@ package struct SlurmProvider: NodeProvider {
         let asked: [String] = list.split(separator: ",").map { String($0) }.filter { $0 != "none" }
         let hasGPUs = asked.contains { (entry: String) -> Bool in
             let words = entry.split { $0 == ":" || $0 == "/" || $0 == "=" }
-            return words.first { $0 != "gres" } == "gpu"
+            return gpuNames.contains(words.first { $0 != "gres" } ?? "")
         }
         let merged = hasGPUs ? asked : gpus + asked
         return ["--gres=" + merged.joined(separator: ",")] + others

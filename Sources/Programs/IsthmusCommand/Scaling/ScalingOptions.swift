@@ -54,6 +54,7 @@ struct ScalingOptions: ParsableArguments {
         to scheduler: inout SchedulerConfiguration, state: StateOptions, worker: WorkerConfiguration?
     ) throws -> AutoscalerConfiguration? {
         guard let autoscale = sizeOrFile else { return nil }
+        try ChildProcess.requireWatching()
         let site = ScalingSite(
             program: try executablePath(), address: scheduler.addresses.first { $0.hasPrefix("ipc:") } ?? "",
             state: state.journalFolder.map(ScalingSite.canonical) ?? state.state)

@@ -36,7 +36,10 @@ struct JournalThread: ~Copyable {
             // The holder may not have written the file yet.
             let digits = (try? folder.open(Self.holderFile).read(16, at: 0)) ?? []
             let holder = Int32(String(decoding: digits, as: UTF8.self)).map { "process \($0)" }
-            let trouble = "\(folder.path) is locked by \(holder ?? "another process"); waiting to take over"
+            // A rolling update ends the old pod only when the new one is ready, so both would wait for ever.
+            let trouble =
+                "\(folder.path) is locked by \(holder ?? "another process"); waiting to take over "
+                + "(on Kubernetes, a Deployment needs the strategy Recreate)"
             if trouble != reported { mailbox.post([.troubled(trouble)]) }
             reported = trouble
             _ = try sleep(until: MonotonicClock.now + Limits.journalLockDelay)

@@ -35,13 +35,14 @@ struct PythonEnvironment: Sendable {
         }
         let answer = try ask(python, script)
         guard let version = answer["version"], let candidates = answer["libraries"] else {
-            throw WorkerError("\(python) does not answer like CPython; isthmus needs CPython 3.10 or later.")
+            throw WorkerError("\(python) does not answer like CPython; isthmus needs CPython 3.10 to 3.14.")
         }
         guard answer["implementation"] == "cpython" else {
             throw WorkerError("\(python) is \(answer["implementation"] ?? "unknown"); isthmus needs CPython.")
         }
         guard answer["supported"] == "1" else {
-            throw WorkerError("\(python) is Python \(version); isthmus needs Python 3.10 or later.")
+            throw WorkerError(
+                "\(python) is Python \(version), which is not supported: choose one from 3.10 to 3.14.")
         }
         guard answer["free_threaded"] == "0" else {
             throw WorkerError(
@@ -80,7 +81,7 @@ struct PythonEnvironment: Sendable {
         paths = list(dict.fromkeys(f + "/" + n for n in dict.fromkeys(names) for f in folders))
         print("isthmus implementation=" + sys.implementation.name)
         print("isthmus version=" + sys.version.split()[0])
-        print("isthmus supported=" + str(int(sys.version_info >= (3, 10))))
+        print("isthmus supported=" + str(int((3, 10) <= sys.version_info[:2] <= (3, 14))))
         print("isthmus free_threaded=" + str(int(bool(get("Py_GIL_DISABLED")))))
         print("isthmus libraries=" + ":".join(paths))
         """

@@ -36,7 +36,8 @@ import Testing
         try standby.wait("the message") { $0.trouble != nil }
         let holder = ownProcessID()
         #expect(
-            standby.trouble == "\(fixture.directory) is locked by process \(holder); waiting to take over")
+            standby.trouble == "\(fixture.directory) is locked by process \(holder); waiting to take over "
+                + "(on Kubernetes, a Deployment needs the strategy Recreate)")
         standby.store.close()
         try leader.write(commits(0..<1))
     }
