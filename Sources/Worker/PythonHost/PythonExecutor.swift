@@ -71,7 +71,7 @@ package struct PythonExecutor {
             if 'ISTHMUS_DRIVES' in os.environ:
                 from isthmus_bridge.drivers import executor
             else:
-                from isthmus_bridge import executor
+                from isthmus_bridge.executors import main_loop as executor
             return executor.main
         try:
             _start = _start(\(Self.literal(bridge)))

@@ -212,3 +212,13 @@ def test_retry_on_knows_the_class_of_a_failed_command(client, kind):
     future = client.options(retries=1, retry_on=kind).submit(command("false"))
     assert isinstance(future.exception(60), CommandFailed)
     assert future.outcome.attempt == (1 if kind is KeyError else 2)
+
+
+def test_retry_on_knows_a_class_by_the_module_that_stored_options_name(client):
+    def run_false():
+        isthmus.get_client().submit(command("false")).result()
+
+    chosen = client.options(retries=1, retry_on="isthmus._command_outcomes.CommandFailed")
+    for future in (chosen.submit(command("false")), chosen.submit(run_false)):
+        assert isinstance(future.exception(60), CommandFailed)
+        assert future.outcome.attempt == 2

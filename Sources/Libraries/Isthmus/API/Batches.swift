@@ -219,7 +219,7 @@ extension TaskFunction {
     static let attached = TaskFunction(form: .source(text: "", name: "a task of a batch"))
     /// Returns its argument, so that a pickle becomes a neutral value.
     package static let conversion = TaskFunction(
-        form: .importPath("isthmus_bridge.calls:convert"), keepsResult: false)
+        form: .importPath("isthmus_bridge.tasks.calls:convert"), keepsResult: false)
 }
 
 extension RemoteTask {

@@ -116,7 +116,7 @@ public final class Client: Sendable {
     nonisolated(nonsending) func put<Value: Codable & Sendable>(
         _ value: Value, options: TaskOptions
     ) async throws -> RemoteTask<Value> {
-        let identity = TaskFunction.python("isthmus_bridge.calls:put")
+        let identity = TaskFunction.python("isthmus_bridge.tasks.calls:put")
         guard let encoding = try CallEncoder(identity).value(value), options.result == .neutral else {
             return try await submit(identity, value, options: options)
         }

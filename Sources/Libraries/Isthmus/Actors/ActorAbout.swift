@@ -59,7 +59,7 @@ struct ActorAbout: Hashable, Sendable {
 
     /// The function that takes the name of a method and its arguments.
     var dispatcher: TaskFunction {
-        var function: TaskFunction = isSwift ? .swift(type) : .python("isthmus_bridge.actors:call")
+        var function: TaskFunction = isSwift ? .swift(type) : .python("isthmus_bridge.tasks.actors:call")
         function.dispatchesWithHints = usesHints
         return function
     }

@@ -184,7 +184,7 @@ final class Shipment: Sendable {
         keywords["executable"] = files.filter(\.value.isExecutable).map(\.key)
         do {
             return try TaskInitializer(
-                .python("isthmus_bridge.shipping.sessions:set_up"), format, keywords: keywords)
+                .python(CodeSetupName.importPath), format, keywords: keywords)
         } catch {
             throw .limit("the code cannot be sent: \(error)")
         }

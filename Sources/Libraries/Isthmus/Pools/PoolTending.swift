@@ -121,7 +121,7 @@ extension PoolTicket {
         // A part of a batch is the value of no task yet.
         let value = try NeutralEncoding(payload: try outcome.neutralValue(of: call.entry))
         return try await pool.session.submit(
-            .python("isthmus_bridge.calls:put"), TaskOptions(), value, dependencies: [], isValue: true,
+            .python("isthmus_bridge.tasks.calls:put"), TaskOptions(), value, dependencies: [], isValue: true,
             lease: handle.lease)
     }
 }

@@ -21,7 +21,7 @@ extension PythonObject {
         guard attributePath.isEmpty else { return try await resolved().submitCopy(codec, isQuiet: isQuiet) }
         let process = try await owningProcess()
         if let end = process.end { throw end }
-        let function = TaskFunction.python("isthmus_bridge.objects.entry:copy_of_handle")
+        let function = TaskFunction.python("isthmus_bridge.executors.objects.entry:copy_of_handle")
         var encoder = CallEncoder(function)
         try encoder.append(rootNumber)
         try encoder.append(attributePath)

@@ -40,7 +40,7 @@ final class PythonProcess: Sendable {
     private let numbers = Atomic(PythonReference.firstFree)
     private let state = ClientMutex(State())
 
-    private static let entry = TaskFunction.python("isthmus_bridge.objects.entry:request")
+    private static let entry = TaskFunction.python("isthmus_bridge.executors.objects.entry:request")
 
     init(_ lease: SessionLease, _ options: TaskOptions) async throws {
         if let problem = options.problem { throw IsthmusError.invalidOptions(problem) }
@@ -55,7 +55,7 @@ final class PythonProcess: Sendable {
             throw IsthmusError.invalidOptions(
                 "handles end with this program, so a detached client has no interpreter: use an ordinary one")
         }
-        let constructor = TaskFunction.python("isthmus_bridge.objects.entry:PythonInterpreter")
+        let constructor = TaskFunction.python("isthmus_bridge.executors.objects.entry:PythonInterpreter")
         let actor = ActorOptions(
             resources: options.resources, placement: options.placement, grace: options.grace)
         var ofHost = try actor.ofHost(ActorAbout(constructor, repeatsCalls: false), in: lease.session)

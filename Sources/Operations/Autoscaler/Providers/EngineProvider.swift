@@ -57,7 +57,7 @@ package actor EngineProvider: NodeProvider {
 
         init(_ python: String, ours: consuming FileDescriptor, theirs: consuming FileDescriptor) throws {
             process = try ChildProcess(
-                [python, "-m", "isthmus._hosting"], environment: inheritedEnvironment(),
+                [python, "-m", "isthmus._engines.hosting"], environment: inheritedEnvironment(),
                 descriptors: [theirs.rawValue, StandardStream.error.rawValue, StandardStream.error.rawValue])
             stream = ours
         }

@@ -32,7 +32,7 @@ struct Doctor: ParsableCommand {
         import sys
         sys.path[:] = filter(None, sys.path)
         try:
-            from isthmus._doctor.command import main
+            from isthmus._commands.doctor.command import main
         except ImportError as error:
             sys.exit("isthmus: doctor needs this release of the Python package isthmus in %s (%s); "
                 "install it, or give another --python" % (sys.executable, error))

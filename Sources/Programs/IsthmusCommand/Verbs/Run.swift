@@ -56,7 +56,7 @@ struct Run: ParsableCommand {
         import sys
         sys.path[:] = filter(None, sys.path)
         try:
-            from isthmus._run.command import main
+            from isthmus._commands.run.command import main
         except ImportError as error:
             sys.exit("isthmus: run needs this release of the Python package isthmus in %s (%s); "
                 "install it, or give another --python" % (sys.executable, error))

@@ -220,7 +220,7 @@ final class AssignWriter: Part {
             // A Swift function passes the session's code on to the Python tasks that it submits.
             guard
                 functions[setup.function].kind == kind
-                    || kind == .swift && functions.name(setup.function).hasPrefix("isthmus_bridge.shipping.")
+                    || kind == .swift && CodeSetupName.matches(functions.name(setup.function))
             else { continue }
             client.defined.noteSetup(at: position, sentTo: worker.handle)
             introduce(setup.function, of: client, to: worker)

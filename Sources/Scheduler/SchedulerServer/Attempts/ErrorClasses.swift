@@ -26,7 +26,7 @@ struct ErrorClasses {
         }
         if kind == .swift { swiftType = raised.first.map(Self.lastComponent) }
         if kind == .command, raised == ["CommandFailed"] {
-            raised.append("isthmus._command_outcomes.CommandFailed")
+            raised.append("isthmus._values.command_outcomes.CommandFailed")
         }
         names = kind == .python ? raised : raised + ["isthmus.errors.RemoteError"] + Self.ofEveryError
     }
@@ -74,13 +74,15 @@ struct ErrorClasses {
         // Libraries have classes such as `requests.exceptions.ConnectionError` that are not the built-in one.
         if Self.builtIn.contains(wanted[...]) { return false }
         let last = Self.lastComponent(of: wanted)
-        let module = wanted.dropLast(last.count)
+        let module = Self.privateModules.first { wanted.hasPrefix($0) } ?? String(wanted.dropLast(last.count))
         return last == swiftType
             || names.contains { $0.hasPrefix(module) && Self.lastComponent(of: $0) == last }
     }
 
     private static func lastComponent(of name: String) -> Substring { name.split(separator: ".").last ?? "" }
 
+    /// Modules that begin so can move, while stored options and outcomes keep their former names.
+    private static let privateModules = ["isthmus._", "isthmus_bridge."]
     private static let ofEveryError = ["isthmus.errors.IsthmusError", "Exception", "BaseException"]
     private static let ofCrash = [
         "isthmus.errors.ExecutorCrashed", "isthmus.errors.TaskLost",

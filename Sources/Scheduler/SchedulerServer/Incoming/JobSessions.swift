@@ -39,7 +39,7 @@ extension Job {
 private enum CodeSetup {
     static let number: UInt32 = 2
     static let digest = Array("isthmus:set_up/1".utf8)
-    private static let path = Array("isthmus_bridge.shipping.sessions:set_up".utf8)
+    private static let path = Array(CodeSetupName.importPath.utf8)
     /// A neutral text with a length of 8 bits.
     static let definition: [UInt8] = [0xd9, UInt8(path.count)] + path
 }
@@ -170,9 +170,12 @@ final class JobSessions: Part {
             $0.raw(job.options)
         }
         if known.last == 0, let code = job.code {
-            try take(.defineFunction, from: client) {
-                $0.functionHead(function: CodeSetup.number, kind: .python, digest: CodeSetup.digest)
-                $0.inlinePayload(.neutral, CodeSetup.definition)
+            // A restored session may have it under a former name, and a second definition would be refused.
+            if client.defined.functions[CodeSetup.number] == nil {
+                try take(.defineFunction, from: client) {
+                    $0.functionHead(function: CodeSetup.number, kind: .python, digest: CodeSetup.digest)
+                    $0.inlinePayload(.neutral, CodeSetup.definition)
+                }
             }
             try take(.setup, from: client) {
                 $0.uint32(CodeSetup.number)

@@ -28,7 +28,9 @@ struct KeptRecord {
 
     /// Whether it defines the function that brings a session's code. Its name is in one piece in both codecs.
     var definesCodeSetup: Bool {
-        bytes.indices.prefix(96).contains { bytes[$0...].starts(with: "isthmus_bridge.shipping.".utf8) }
+        bytes.indices.prefix(96).contains { start in
+            CodeSetupName.prefixes.contains { bytes[start...].starts(with: $0.utf8) }
+        }
     }
 
     func write(to output: inout ExecutorOutput) {

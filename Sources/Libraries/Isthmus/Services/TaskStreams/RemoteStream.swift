@@ -80,7 +80,7 @@ extension Client {
         // Another attempt could not go on anyway, and the outcome of the lost one says what has happened.
         if !resumes, options.retries.count == 0 { options.isIdempotent = false }
         if function.kind == .python {
-            called = .python("isthmus._streams.producer:produce_defined")
+            called = .python("isthmus._services.streams.producer:produce_defined")
             options.name = options.name ?? function.shortName
             try encoder.append(ticket)
             try encoder.append(try function.definition())

@@ -162,7 +162,8 @@ struct StreamProducer {
         if shelf == nil { shelf = try await client.detached(discardResults: true) }
         guard let lease = shelf?.lease else { return }
         let handle = try await lease.session.submit(
-            .python("isthmus_bridge.calls:put"), TaskOptions(), encoding, dependencies: [], isValue: true,
+            .python("isthmus_bridge.tasks.calls:put"), TaskOptions(), encoding, dependencies: [],
+            isValue: true,
             lease: lease)
         if let error = try await RemoteTask<NoValue>(handle: handle).outcome.error { throw error }
         // So two large items can be on their way.
