@@ -178,7 +178,6 @@ final class Shipment: Sendable {
         _ files: [String: CodeFiles.File], _ more: [String: any Encodable & Sendable], packages: String? = nil
     ) throws(IsthmusError) -> TaskInitializer {
         var keywords = more
-        if packages != nil { keywords["packages_need_a_newer_worker"] = true }
         let format = "isthmus-code/1" + (packages.map { " packages \($0)\n" } ?? "")
         keywords["files"] = files.mapValues(\.content)
         keywords["executable"] = files.filter(\.value.isExecutable).map(\.key)

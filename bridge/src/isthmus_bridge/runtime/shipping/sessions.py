@@ -121,7 +121,7 @@ def set_up(
     max_tasks: int = 0,
     restart: int = 0,
     inherited: Sequence[Sequence[int]] = (),
-    packages_need_a_newer_worker: bool = False,
+    packages_need_a_newer_worker: bool = False,  # noqa: ARG001
     folder: str | None = None,
 ) -> None:
     """Add to the wishes of the session whose setup this is.
@@ -137,13 +137,14 @@ def set_up(
         restart: the number of the restart that this setup asks for; 0 for none.
         inherited: pairs of a session from which this one descends, and the number of its restarts. These
             count for this one too, and it shares the folder of that session.
-        packages_need_a_newer_worker: whether there is a request. An older worker refuses it with this name.
+        packages_need_a_newer_worker: ignored. Stored setups with a request have it.
         folder: where the files belong, below `folders.ROOT`. Only the worker gives it, in a call of its own
             that says that the setups are complete.
     """
     env = gpus.permitted(env or {})
+    has_packages = _format.startswith(WITH_PACKAGES)
     if "_isthmus" not in sys.modules:
-        _set_up_engine(bool(files) or has_working_dir or packages_need_a_newer_worker, env)
+        _set_up_engine(bool(files) or has_working_dir or has_packages, env)
         return
     if tenants.is_frozen:
         return
@@ -154,7 +155,7 @@ def set_up(
     if tenant.restarts.get(tenant.session, -1) >= restart:
         # A repeated setup would bring back the files of an earlier version.
         return
-    if packages_need_a_newer_worker:
+    if has_packages:
         from isthmus_bridge.runtime.shipping import built
 
         built.keep()

@@ -208,9 +208,7 @@ def shipment_of(
 
 
 def _call(new: Mapping[str, File], packages: str = "", **more: Any) -> tuple[tuple[str], dict[str, Any]]:
-    mark = sessions.FORMAT
-    if packages:
-        mark, more["packages_need_a_newer_worker"] = f"{sessions.WITH_PACKAGES}{packages}\n", True
+    mark = f"{sessions.WITH_PACKAGES}{packages}\n" if packages else sessions.FORMAT
     more["files"] = {name: content for name, (content, _) in new.items()}
     more["executable"] = [name for name, (_, is_executable) in new.items() if is_executable]
     return (mark,), more
