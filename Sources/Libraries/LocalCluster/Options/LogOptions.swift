@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Logging
+internal import Synchronization
 
 /// Options for the log of a long-running process, which is written to standard error.
 package struct LogOptions: ParsableArguments {
@@ -14,6 +15,12 @@ package struct LogOptions: ParsableArguments {
     var logLevel: String?
 
     @Option(help: "text, or json for one object on each line.") var logFormat = Format.text
+
+    /// The format of this process's log.
+    private static let formatInUse = Mutex(Format.text)
+
+    /// The options for a child process that writes to the same log.
+    static var optionsOfChild: [String] { formatInUse.withLock { $0 == .json ? ["--log-format=json"] : [] } }
 
     package init() {}
 
@@ -32,6 +39,7 @@ package struct LogOptions: ParsableArguments {
         let text = logLevel ?? ClusterPlaces.environment("ISTHMUS_LOG")
         let level = text.flatMap(Logger.Level.init(rawValue:)) ?? (isEmbedded ? .warning : .info)
         let format = logFormat
+        Self.formatInUse.withLock { $0 = format }
         LoggingSystem.bootstrap { LineLogHandler(label: $0, level: level, format: format) }
     }
 }

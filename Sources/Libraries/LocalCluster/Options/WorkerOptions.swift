@@ -321,6 +321,7 @@ package struct WorkerOptions: ParsableArguments {
         }
         var worker =
             try (own?.cluster ?? [executablePath()]) + ["worker"] + (showOutput ? ["--show-output"] : [])
+        worker += LogOptions.optionsOfChild
         // The backend reads it there too, and keeps its engine for so long.
         if let drainTimeout { worker.append("--drain-timeout=\(Double(drainTimeout.nanoseconds) / 1e9)") }
         return try backend.map { address in
