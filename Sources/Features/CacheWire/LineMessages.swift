@@ -43,7 +43,12 @@ package enum LineMessage: Sendable {
 extension MessageWriter {
     mutating func request(_ request: CacheRequest) {
         byte(request.verb.rawValue)
-        byte((request.isRepeat ? 1 : 0) | (request.isFresh ? 2 : 0) | (request.keepsCopy ? 4 : 0))
+        var flags: UInt8 = 0
+        if request.isRepeat { flags |= 1 }
+        if request.isFresh { flags |= 2 }
+        if request.keepsCopy { flags |= 4 }
+        if request.wantsLeases { flags |= 8 }
+        byte(flags)
         count(request.nearHits)
         number(request.cache)
         number(request.client)
@@ -73,12 +78,13 @@ extension MessageWriter {
 extension MessageReader {
     mutating func request() -> CacheRequest {
         let verb = require(CacheRequest.Verb(rawValue: byte()), or: .get)
-        let (flags, nearHits) = (require(byte(), or: 0) { $0 < 8 }, count())
+        let (flags, nearHits) = (require(byte(), or: 0) { $0 < 16 }, count())
         var request = CacheRequest(
             cache: number(), client: number(), sequence: number(), verb: verb, items: [])
         (request.isRepeat, request.isFresh, request.keepsCopy) = (
             flags & 1 != 0, flags & 2 != 0, flags & 4 != 0
         )
+        request.wantsLeases = flags & 8 != 0
         // Nodes add to it.
         request.seen = UInt64(size())
         (request.nearHits, request.since, request.number) = (UInt32(nearHits), number(), signed())

@@ -3,9 +3,6 @@
 package import CacheCore
 import TaskModel
 
-/// No cache has this shard, so earlier releases ignore a report about it. Its epoch is the `oldestAge`.
-private let ageShard = Limits.cacheShards
-
 package enum ServiceNote: Sendable {
     /// To a worker: start the node, and renew.
     case wake
@@ -19,7 +16,7 @@ package enum ServiceNote: Sendable {
     /// The name of the service.
     package static let service = "caches"
 
-    /// Nil if it is malformed, or of a later release.
+    /// Nil if it is malformed.
     package init?(_ bytes: [UInt8]) {
         var reader = MessageReader(EncodedMessage(bytes))
         switch reader.byte() {
@@ -112,12 +109,11 @@ extension MessageWriter {
             let figures = cache.figures
             for value in [
                 cache.id, cache.version, figures.entries, figures.bytes, figures.heldBytes, figures.hits,
-                figures.misses, figures.evictions,
+                figures.misses, figures.evictions, cache.oldestAge,
             ] {
                 writer.number(value)
             }
-            let ages = cache.oldestAge == 0 ? [] : [ShardReport(shard: ageShard, epoch: cache.oldestAge)]
-            writer.list(cache.reports + ages) { writer, report in
+            writer.list(cache.reports) { writer, report in
                 writer.count(report.shard)
                 writer.number(report.epoch)
                 writer.flag(report.isReleased)
@@ -132,8 +128,8 @@ extension MessageWriter {
         flag(grant.knowsDrain)
         flag(grant.hasNoHeir)
         numbers(grant.caches)
-        // Earlier releases read only one number for each cache.
-        numbers(grant.bytesElsewhere + grant.agesElsewhere)
+        numbers(grant.bytesElsewhere)
+        numbers(grant.agesElsewhere)
         list(grant.maps) { $0.map($1) }
         list(grant.peers) { $0.peer($1) }
     }
@@ -174,12 +170,12 @@ extension MessageReader {
             (cache.figures.entries, cache.figures.bytes) = (reader.number(), reader.number())
             (cache.figures.heldBytes, cache.figures.hits) = (reader.number(), reader.number())
             (cache.figures.misses, cache.figures.evictions) = (reader.number(), reader.number())
+            cache.oldestAge = reader.number()
             cache.reports = reader.list { reader in
                 var report = ShardReport(shard: reader.count(), epoch: reader.number())
                 (report.isReleased, report.caughtUp) = (reader.flag(), reader.numbers())
                 return report
             }
-            if cache.reports.last?.shard == ageShard { cache.oldestAge = cache.reports.removeLast().epoch }
             return cache
         }
         return renewal
@@ -188,9 +184,8 @@ extension MessageReader {
     fileprivate mutating func grant() -> Grant {
         var grant = Grant(sentAt: instant(), number: number())
         (grant.knowsDrain, grant.hasNoHeir, grant.caches) = (flag(), flag(), numbers())
-        let elsewhere = numbers()
-        grant.bytesElsewhere = Array(elsewhere.prefix(grant.caches.count))
-        grant.agesElsewhere = Array(elsewhere.dropFirst(grant.caches.count))
+        grant.bytesElsewhere = numbers()
+        grant.agesElsewhere = numbers()
         (grant.maps, grant.peers) = (list { $0.map() }, list { $0.peer() })
         return grant
     }

@@ -115,7 +115,7 @@ final class Client {
         begin("get", key, "")
         let leasing = { (request: inout CacheRequest) in
             request.isFresh = true
-            request.number = CacheRequest.withLeases
+            request.wantsLeases = true
         }
         ask(.get, Self.item(key, nil), leasing) { [self] read in
             if let found = read.items.first?.value?.integer { return end(result: "\(found)") }

@@ -157,7 +157,7 @@ package struct Grant: Sendable {
     package var maps: [CacheMap] = []
     /// For each of `caches`, the size of the shards that count against other nodes.
     package var bytesElsewhere: [UInt64] = []
-    /// For each of `caches`, the highest `oldestAge` of the other nodes. Empty from an earlier release.
+    /// For each of `caches`, the highest `oldestAge` of the other nodes.
     package var agesElsewhere: [UInt64] = []
     /// Empty if the node has them.
     package var peers: [Peer] = []

@@ -18,22 +18,15 @@ package struct CacheRequest: Sendable {
         case list
         case count
         case clear
+        /// The reply's number is the nanoseconds that its key has left: `Int64.max` for no limit, and 0 if
+        /// the key is missing.
+        case timeLeft
+        /// Gives its key the `ttl`, in an eventual cache. The reply's number is 1, or 0 if the key is missing.
+        case renew
 
         package var writes: Bool { [.put, .delete, .swap, .increment, .clear].contains(self) }
         var concernsAllShards: Bool { self == .list || self == .count || self == .clear }
     }
-
-    /// As the `number` of a `get`: if the key is missing, its version is a fill lease instead of 0. As that
-    /// of a `list`: missing keys that have such a lease are listed too. Earlier releases ignore it.
-    package static let withLeases: Int64 = 1
-
-    /// As the `number` of a `contains` of one key: for a key that exists, the reply's number is the
-    /// nanoseconds that it has left, at least 2, or `Int64.max` for no limit. Earlier releases answer 1.
-    package static let withTimeLeft: Int64 = 2
-
-    /// As the `number` of a `contains` of one key in an eventual cache: a key that exists gets the `ttl` of
-    /// the request, and the reply's number is 2. Earlier releases answer 1, and change nothing.
-    package static let withNewTime: Int64 = 3
 
     package var cache: CacheID
     package var client: UInt64
@@ -55,6 +48,9 @@ package struct CacheRequest: Sendable {
     package var isFresh = false
     /// Whether the client would keep a near copy of the one value that it gets.
     package var keepsCopy = false
+    /// For a `get`: if the key is missing, its version is a fill lease instead of 0. For a `list`: missing
+    /// keys that have such a lease are listed too.
+    package var wantsLeases = false
     /// The reads that near copies have answered since the client's last request.
     package var nearHits: UInt32 = 0
 
@@ -74,7 +70,7 @@ package struct CacheRequest: Sendable {
         switch verb {
         case .get, .contains, .delete, .count, .clear: return true
         case .put: return items.allSatisfy { $0.value != nil }
-        case .swap, .increment, .list: return items.count == 1
+        case .swap, .increment, .list, .timeLeft, .renew: return items.count == 1
         }
     }
 }

@@ -47,7 +47,8 @@ extension Replica {
 
     /// Answers a read without the primary; nil if the level does not allow that now.
     mutating func readAsMember(_ request: CacheRequest, _ world: Surroundings) -> CacheReply? {
-        guard request.verb == .get || request.verb == .contains, !request.isFresh, !isServing(world),
+        let verb = request.verb
+        guard verb == .get || verb == .contains || verb == .timeLeft, !request.isFresh, !isServing(world),
             placement.members.contains(world.me), expired(among: request, now: world.now).isEmpty
         else { return nil }
         let time: Interval

@@ -203,9 +203,9 @@ package struct CacheNode {
             }
             hasChanged = true
         }
-        for (number, (id, bytes)) in zip(grant.caches, grant.bytesElsewhere).enumerated() {
+        for (id, (bytes, oldestAge)) in zip(grant.caches, zip(grant.bytesElsewhere, grant.agesElsewhere)) {
             guard let index = place(of: id) else { continue }
-            let age = Int64(clamping: grant.agesElsewhere.dropFirst(number).first ?? 0)
+            let age = Int64(clamping: oldestAge)
             caches[index].oldestUseElsewhere = age == 0 ? nil : world.now + Interval(nanoseconds: -age)
             caches[index].bytesElsewhere = world.now < caches[index].settlesAt ? 0 : Int(clamping: bytes)
             // Other nodes may need the room that this one has borrowed.

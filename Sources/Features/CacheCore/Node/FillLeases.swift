@@ -21,8 +21,7 @@ struct FillLeases {
 
     var sortedKeys: [CacheKey] { (recent.map(\.key) + older.map(\.key)).sorted() }
 
-    /// The leases as a write for the next primary. To a replica of an earlier release, the write removes
-    /// keys that are missing anyway.
+    /// The leases as a write for the next primary. Their keys are missing, so the write removes nothing.
     var passedOn: [Item] {
         sortedKeys.map { key in
             var item = Item(key)
@@ -54,7 +53,7 @@ struct FillLeases {
 extension Replica {
     /// Adds to the reply to a read what its request asks about leases.
     mutating func addLeases(for request: CacheRequest, to reply: inout CacheReply) {
-        guard request.number == CacheRequest.withLeases, let key = request.items.first?.key else { return }
+        guard request.wantsLeases, let key = request.items.first?.key else { return }
         if request.verb == .list {
             let leased = primary.leases.sortedKeys.filter { $0.bytes.starts(with: key.bytes) }
             reply.items += leased.map { Item($0) }

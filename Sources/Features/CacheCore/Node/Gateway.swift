@@ -75,6 +75,8 @@ extension CacheNode {
             if request.verb == .swap || request.verb == .increment || request.isFresh { return .unsupported }
             world.clock = max(world.clock, request.seen) + 1
             open.request.seen = world.clock
+        } else if request.verb == .renew {
+            return .unsupported
         }
         let bytesMax = min(settings.bytesMax, entryBytesMax)
         if request.verb.writes, request.items.contains(where: { $0.value != nil && $0.bytes > bytesMax }) {

@@ -56,8 +56,8 @@ extension Replica {
         defer { send(.reply(ticket: asker.ticket, reply), to: asker.node, &world) }
         guard placement.members.contains(world.me) else { return }
         prepare(for: request, &world)
-        if request.verb == .contains, request.number == CacheRequest.withNewTime {
-            reply = CacheReply(number: renew(request, &world) ? 2 : 0)
+        if request.verb == .renew {
+            reply = CacheReply(number: renew(request, &world) ? 1 : 0)
             return
         }
         guard request.verb.writes else {

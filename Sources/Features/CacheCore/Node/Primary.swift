@@ -169,7 +169,7 @@ extension Replica {
             (receipt.status, receipt.number) = overflows ? (.overflow, number) : (.done, sum)
             (items[0].value, items[0].expiry) = (CacheValue(integer: sum), old?.expiry ?? items[0].expiry)
             return overflows ? [] : items
-        case .clear, .get, .contains, .list, .count: return []
+        case .clear, .get, .contains, .list, .count, .timeLeft, .renew: return []
         }
     }
 

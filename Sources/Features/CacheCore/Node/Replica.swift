@@ -141,8 +141,8 @@ struct Replica {
                 continue
             }
             since = max(since, item.stamp.time)
-            if request.verb == .contains, request.number == CacheRequest.withTimeLeft {
-                reply.number = item.expiry == .distantFuture ? .max : max(2, (item.expiry - now).nanoseconds)
+            if request.verb == .timeLeft {
+                reply.number = item.expiry == .distantFuture ? .max : max(1, (item.expiry - now).nanoseconds)
             } else if request.verb == .contains {
                 reply.number += 1
             } else {

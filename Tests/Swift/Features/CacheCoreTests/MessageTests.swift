@@ -61,6 +61,16 @@ private let messages: [EncodedMessage] = {
         #expect(granted.bytesElsewhere == [8] && granted.agesElsewhere == [9])
     }
 
+    @Test func `The wish for leases travels beside the number`() throws {
+        var request = CacheRequest(cache: 1, client: 2, sequence: 3, verb: .get, items: [Item(key)])
+        request.wantsLeases = true
+        guard case .request(let read)? = LineMessage(LineMessage.request(request).encoded) else {
+            Issue.record("the request is refused")
+            return
+        }
+        #expect(read.wantsLeases && read.number == 0 && !read.keepsCopy)
+    }
+
     @Test func `A damaged message is refused, or is another valid one`() {
         for message in messages {
             for place in message.bytes.indices {

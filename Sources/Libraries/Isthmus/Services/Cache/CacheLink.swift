@@ -194,8 +194,7 @@ final class CacheLink: Sendable {
         case .overflow:
             throw ServiceError(.invalid, "\"\(key)\" is \(reply.number), and the sum exceeds 64 bits")
         case .unsupported, .malformed, .moved, .timedOut, .unknownCache:
-            throw ServiceError(
-                .unsupported, "the worker has refused the request (\(reply.status)); update it")
+            throw ServiceError(.unsupported, "the worker has refused the request (\(reply.status))")
         }
     }
 }

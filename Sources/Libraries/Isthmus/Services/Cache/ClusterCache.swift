@@ -123,12 +123,7 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
     /// The time until the key expires: nil if it has no limit, and zero if the key is missing.
     public func ttl(_ key: String) async throws -> Duration? {
         reportRead()
-        let reply = try await link.ask(.contains, [Item(try coding.key(key))]) {
-            $0.number = CacheRequest.withTimeLeft
-        }
-        guard reply.number != 1 else {
-            throw ServiceError(.unsupported, "the worker that has \"\(key)\" cannot tell a ttl; update it")
-        }
+        let reply = try await link.ask(.timeLeft, [Item(try coding.key(key))])
         return reply.number == .max ? nil : .nanoseconds(reply.number)
     }
 
@@ -138,12 +133,7 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
     @discardableResult public func touch(_ key: String, ttl: Duration?) async throws -> Bool {
         let time = try Self.interval(ttl)
         if try await link.memory().consistency == .eventual {
-            let reply = try await link.ask(.contains, [Item(try coding.key(key))]) {
-                $0.number = CacheRequest.withNewTime
-                $0.ttl = time
-            }
-            guard reply.number == 1 else { return reply.number > 0 }
-            throw ServiceError(.unsupported, "the worker that has \"\(key)\" cannot renew a ttl; update it")
+            return try await link.ask(.renew, [Item(try coding.key(key))]) { $0.ttl = time }.number > 0
         }
         while true {
             let present = try await link.ask(.get, [Item(try coding.key(key))]) { $0.isFresh = true }
@@ -243,7 +233,7 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
     func read(_ key: String, leasing: Bool = false) async throws -> (value: Value?, version: Int64) {
         let reply = try await link.ask(.get, [Item(try coding.key(key))]) {
             $0.isFresh = true
-            $0.number = leasing ? CacheRequest.withLeases : 0
+            $0.wantsLeases = leasing
         }
         return (try reply.items.first?.value.map { try coding.value($0, of: key) }, reply.number)
     }
@@ -266,9 +256,7 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
     /// Removes the keys that begin with a prefix, and keeps computations that are under way from storing one.
     /// - Returns: how many keys existed.
     func deleteAll(prefix: String) async throws -> Int {
-        let listed = try await link.ask(.list, [Item(try coding.key(prefix))]) {
-            $0.number = CacheRequest.withLeases
-        }
+        let listed = try await link.ask(.list, [Item(try coding.key(prefix))]) { $0.wantsLeases = true }
         return try await delete(listed.items.map(\.key.text))
     }
 

@@ -97,13 +97,13 @@ class Cache(Generic[T]):
             link.memory.keep(key, value, reply, sent_at, counters)
         return value
 
-    def _read(self, key: str, number: int = 0) -> Steps[tuple[Any, int]]:
+    def _read(self, key: str, flags: int = 0) -> Steps[tuple[Any, int]]:
         """The value at the primary, or `MISSING`, and its version.
 
-        With `WITH_LEASES`, a missing key has a version too, which ends with the next write to the key.
+        With `WANTS_LEASES`, a missing key has a version too, which ends with the next write to the key.
         """
         items: list[Item] = [(encode_key(key), b"")]
-        reply = (yield from self._link.request(units.GET, items, units.IS_FRESH, number)).reply
+        reply = (yield from self._link.request(units.GET, items, units.IS_FRESH | flags)).reply
         return decode_value(reply.items[0][1]) if reply.items else MISSING, reply.number
 
     def get_many(self, keys: Iterable[str]) -> dict[str, T]:
@@ -130,9 +130,9 @@ class Cache(Generic[T]):
         """Like `keys`."""
         return await run_async(self._keys(prefix))
 
-    def _keys(self, prefix: str, number: int = 0) -> Steps[list[str]]:
+    def _keys(self, prefix: str, flags: int = 0) -> Steps[list[str]]:
         self._report_read()
-        answer = yield from self._link.request(units.LIST, [(encode_key(prefix), b"")], 0, number)
+        answer = yield from self._link.request(units.LIST, [(encode_key(prefix), b"")], flags)
         return sorted(key.decode() for key, _ in answer.reply.items)
 
     def ttl(self, key: str) -> float | None:
@@ -146,9 +146,7 @@ class Cache(Generic[T]):
     def _time_left(self, key: str) -> Steps[float | None]:
         self._report_read()
         items: list[Item] = [(encode_key(key), b"")]
-        left = (yield from self._link.request(units.CONTAINS, items, 0, units.WITH_TIME_LEFT)).reply.number
-        if left == 1:
-            raise ServiceError(f"the worker that has {key!r} cannot tell a ttl; update it", "unsupported")
+        left = (yield from self._link.request(units.TIME_LEFT, items)).reply.number
         return None if left == units.NO_TIME_LIMIT else left / 1e9
 
     # Writing.
@@ -290,9 +288,7 @@ class Cache(Generic[T]):
     def _touch(self, key: str, ttl: Seconds | None) -> Steps[bool]:
         name, ttl_ns = encode_key(key), ttl_nanoseconds(ttl)
         if self._link.memory.consistency == "eventual":
-            got = yield from self._link.request(units.CONTAINS, [(name, b"")], 0, units.WITH_NEW_TIME, ttl_ns)
-            if got.reply.number == 1:
-                raise ServiceError(f"the worker of {key!r} cannot renew a ttl; update it", "unsupported")
+            got = yield from self._link.request(units.RENEW, [(name, b"")], ttl_ns=ttl_ns)
             return got.reply.number > 0
         while True:
             present = (yield from self._link.request(units.GET, [(name, b"")], units.IS_FRESH)).reply
@@ -316,7 +312,7 @@ class Cache(Generic[T]):
             value = run(self._get(key, MISSING))
         if value is MISSING:
             with self._computing(key) as lock, lock:
-                value, version = run(self._read(key, units.WITH_LEASES))
+                value, version = run(self._read(key, units.WANTS_LEASES))
                 if value is MISSING:
                     value = compute()
                     run(self._fill(key, value, version, ttl))
@@ -333,7 +329,7 @@ class Cache(Generic[T]):
         if value is MISSING:
             with self._computing(key) as lock:
                 async with lock:
-                    value, version = await run_async(self._read(key, units.WITH_LEASES))
+                    value, version = await run_async(self._read(key, units.WANTS_LEASES))
                     if value is MISSING:
                         value = compute()
                         value = await value if inspect.isawaitable(value) else value
@@ -433,7 +429,7 @@ class Leases:
 
     def take(self, key: str) -> int:
         """The version of a key, also of a missing one."""
-        return run(self._cache._read(key, units.WITH_LEASES))[1]
+        return run(self._cache._read(key, units.WANTS_LEASES))[1]
 
     def fill(self, key: str, value: Any, version: int) -> bool:
         """Write the value if the key still has this version. Returns whether it did."""
@@ -441,7 +437,7 @@ class Leases:
 
     def delete_all(self, prefix: str) -> int:
         """Remove the keys that begin with a prefix, and revoke their leases. Returns how many existed."""
-        return self._cache.delete_many(run(self._cache._keys(prefix, units.WITH_LEASES)))
+        return self._cache.delete_many(run(self._cache._keys(prefix, units.WANTS_LEASES)))
 
 
 def _resumed(

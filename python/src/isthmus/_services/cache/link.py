@@ -249,7 +249,7 @@ class Link(Handle):
         elif reply.status == units.OVERFLOW:
             raise OverflowError(f"{key} is {reply.number}, and the sum exceeds 64 bits")
         else:
-            raise ServiceError(f"the worker has refused the request ({reply.status}): upgrade it", "invalid")
+            raise ServiceError(f"the worker has refused the request ({reply.status})", "invalid")
 
 
 def _await_node(node: int, deadline: float) -> Steps[lines.Line | None]:

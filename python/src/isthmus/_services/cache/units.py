@@ -14,15 +14,12 @@ Bytes: TypeAlias = bytes | bytearray | memoryview
 Encoded: TypeAlias = bytes | list[Bytes]
 Item: TypeAlias = tuple[bytes, Encoded]
 
-GET, CONTAINS, PUT, DELETE, SWAP, INCREMENT, LIST, COUNT, CLEAR = range(1, 10)
+GET, CONTAINS, PUT, DELETE, SWAP, INCREMENT, LIST, COUNT, CLEAR, TIME_LEFT, RENEW = range(1, 12)
 WRITES: Final = frozenset({PUT, DELETE, SWAP, INCREMENT, CLEAR})
 IS_REPEAT, IS_FRESH, KEEPS_COPY = 1, 2, 4
-#: As the number of a `GET`, it asks for a lease on a missing key. A `LIST` then also names such keys.
-WITH_LEASES: Final = 1
-#: As the number of a `CONTAINS`, it asks for the nanoseconds that a key has left. Earlier releases answer 1.
-WITH_TIME_LEFT: Final = 2
-#: As the number of a `CONTAINS`, it renews a key of an eventual cache. Earlier releases answer 1, not 2.
-WITH_NEW_TIME: Final = 3
+#: With this flag, a `GET` asks for a lease on a missing key, and a `LIST` also names such keys.
+WANTS_LEASES: Final = 8
+#: What `TIME_LEFT` answers for a key that never expires.
 NO_TIME_LIMIT: Final = 2**63 - 1
 DONE, UNCERTAIN, TIMED_OUT, UNKNOWN_CACHE, UNSUPPORTED, TOO_LARGE, NOT_INTEGER, OVERFLOW = range(8)
 
