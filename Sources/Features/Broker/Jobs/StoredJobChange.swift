@@ -1,19 +1,16 @@
 // The stored form of a `JobChange`. Each case is written and read here, with its fields in the same order.
 //
-// A job has the version of the release that wrote it. Version 2 adds how long it is kept after a failure, its
-// client and its module. Version 3 adds the hold of its key and its limit, and with it come the kinds `wait`,
-// `begin`, `recall`, `unwanted`, `replace`, `hold` and `unhold`. Earlier versions have also stored the
-// sessions of each definition, which are not needed.
+// `StoredJob.swift` has the fields of a job and of a step, and their versions. With version 3 of a job come
+// the kinds `wait`, `begin`, `recall`, `unwanted`, `replace`, `hold` and `unhold`. With steps come the kinds
+// `round`, `suspend`, `await`, `mismatch` and `handled`. Earlier versions have also stored the sessions of
+// each definition, which are not needed.
 
 import Services
 import TaskModel
 import Wire
 
 extension JobChange {
-    private static let jobVersion: Int64 = 3
     private static let definitionVersion: Int64 = 1
-    /// With it come the kinds `round`, `suspend`, `await`, `mismatch` and `handled`.
-    private static let stepVersion: Int64 = 1
 
     var stored: Change {
         switch self {
@@ -29,23 +26,8 @@ extension JobChange {
         case .resume(let name): return Change("resume", name)
         case .hold(let key, let job, let end): return Change("hold", key, [end], texts: [job])
         case .unhold(let key): return Change("unhold", key)
-        case .add(let job):
-            let rules = job.rules
-            let numbers: [Int64] = [
-                Self.jobVersion, job.number, job.enqueued, job.due, rules.keptFor, rules.rate.count,
-                rules.rate.period, rules.keptAfterFailure, job.client, rules.keyHeldFor, rules.limitCount,
-            ]
-            let texts = [job.key, job.function, job.definition, rules.rate.name, job.path, rules.limit]
-            return Change("job", job.id, numbers, texts: texts, values: job.arguments.map { [$0] } ?? [])
-        case .addStep(let step, let request, let job):
-            return Change(
-                "step", step.id,
-                [
-                    Self.stepVersion, step.number, step.enqueued, step.due, step.client,
-                    request.isIdempotent ? 1 : 0,
-                ],
-                texts: [step.function, step.path, step.definition, request.name, job],
-                values: [EncodedValue(.raw, request.fingerprint)] + (step.arguments.map { [$0] } ?? []))
+        case .add(let job): return job.stored
+        case .addStep(let step, let request, let job): return step.stored(asStep: request, of: job)
         case .event(let job, let event): return event.stored(of: job)
         case .expire(let job): return Change("expire", job)
         }
@@ -57,7 +39,7 @@ extension JobChange {
         let name = change.name
         switch change.kind {
         case "define":
-            _ = try reader.version(upTo: Self.definitionVersion)
+            try Self.check(version: reader.number(), upTo: Self.definitionVersion)
             self = .define(name, try Job(reading: &reader))
         case "undefine": self = .undefine(name)
         case "open", "close": return nil
@@ -70,50 +52,17 @@ extension JobChange {
         case "resume": self = .resume(name)
         case "hold": self = .hold(key: name, job: try reader.text(), until: try reader.number())
         case "unhold": self = .unhold(key: name)
-        case "job": self = .add(try Self.newJob(name, &reader))
-        case "step": self = try Self.newStep(name, &reader)
+        case "job": self = .add(try NewJob.job(storedIn: change))
+        case "step": self = try NewJob.step(storedIn: change)
         case "expire": self = .expire(job: name)
         default: self = .event(job: name, try JobEvent(change, &reader))
         }
     }
 
-    private static func newStep(_ id: String, _ reader: inout ChangeReader) throws(WireError) -> JobChange {
-        _ = try reader.version(upTo: stepVersion)
-        let fingerprint = try reader.value().bytes
-        let step = NewJob(
-            id: id, number: try reader.number(), key: "", function: try reader.text(),
-            path: try reader.text(),
-            enqueued: try reader.number(), due: try reader.number(), client: try reader.number(),
-            rules: EnqueuedJob.Rules(), definition: try reader.text(), arguments: reader.values.first)
-        let request = StepRequest(
-            name: try reader.text(), fingerprint: fingerprint, isIdempotent: try reader.number() != 0)
-        return .addStep(step, request, job: try reader.text())
-    }
-
-    private static func newJob(_ id: String, _ reader: inout ChangeReader) throws(WireError) -> NewJob {
-        let version = try reader.version(upTo: jobVersion)
-        var job = NewJob(
-            id: id, number: try reader.number(), key: try reader.text(), function: try reader.text(),
-            path: "",
-            enqueued: try reader.number(), due: try reader.number(), client: 0, rules: EnqueuedJob.Rules(),
-            definition: try reader.text(), arguments: reader.values.first)
-        job.rules.keptFor = try reader.number()
-        job.rules.rate = EnqueuedJob.RateRule(
-            name: try reader.text(), count: try reader.number(), period: try reader.number())
-        guard version >= 2 else {
-            // That version has stored its default as if it had been asked for.
-            if job.rules.keptFor != Limits.jobKeptDefault { job.rules.keptAfterFailure = job.rules.keptFor }
-            job.path = job.function
-            return job
+    static func check(version: Int64, upTo latest: Int64) throws(WireError) {
+        guard (1...latest).contains(version) else {
+            throw WireError("it has a job of the version \(version); use a newer release")
         }
-        job.rules.keptAfterFailure = try reader.number()
-        job.client = try reader.number()
-        job.path = try reader.text()
-        guard version >= 3 else { return job }
-        job.rules.keyHeldFor = try reader.number()
-        job.rules.limitCount = try reader.number()
-        job.rules.limit = try reader.text()
-        return job
     }
 }
 
@@ -218,13 +167,5 @@ extension ChangeReader {
     fileprivate mutating func optionalNumber() throws(WireError) -> Int64? {
         let read = try number()
         return read < 0 ? nil : read
-    }
-
-    fileprivate mutating func version(upTo latest: Int64) throws(WireError) -> Int64 {
-        let read = try number()
-        guard (1...latest).contains(read) else {
-            throw WireError("it has a job of the version \(read); use a newer release")
-        }
-        return read
     }
 }
