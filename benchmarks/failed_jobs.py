@@ -47,7 +47,7 @@ def beside(client: isthmus.Client, work: Callable[[], object]) -> tuple[float, f
 
 def await_ends(client: isthmus.Client) -> None:
     deadline = time.monotonic() + PATIENCE
-    while client.jobs("waiting", 1) or client.jobs("running", 1):
+    while any(client.jobs(state, 1) for state in ("retryable", "waiting", "running")):
         if time.monotonic() > deadline:
             raise SystemExit(f"the jobs have not ended in {PATIENCE} s")
         time.sleep(LOOK_SECONDS)

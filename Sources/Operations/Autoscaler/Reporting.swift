@@ -25,12 +25,13 @@ extension ScalingReport {
         self.decisions = decisions
     }
 
-    /// What `explain` says about a pool.
+    /// What `explain` and the timeout of a wait for a job say about a pool.
     func note(_ index: Int) -> String {
         guard index < pools.count else { return "the autoscaler is starting" }
         let pool = pools[index]
+        let failure = pool.failure.map { "; the pool lacks workers, because \($0)" } ?? ""
         return "the autoscaler \(dryRun ? "would want (dry run)" : "wants") \(pool.wanted) of at most "
-            + "\(pool.max) nodes in the pool \(pool.name): \(pool.reason)"
+            + "\(pool.max) nodes in the pool \(pool.name): \(pool.reason)\(failure)"
     }
 
     /// What programs with unfinished tasks are told while pools fail.

@@ -101,7 +101,9 @@ extension ClusterSample {
 }
 
 extension ServiceRow {
-    static let jobStates = ["scheduled", "waiting", "running", "succeeded", "failed", "cancelled"]
+    static let jobStates = [
+        "scheduled", "retryable", "waiting", "running", "succeeded", "failed", "cancelled",
+    ]
 
     fileprivate var name: String { text("name") ?? "" }
 

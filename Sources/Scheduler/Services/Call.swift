@@ -114,7 +114,7 @@ package final class Call {
     /// How many items the stream may still get.
     package var credit: Int { isOpen && limit > sent ? Int(clamping: limit - sent) : 0 }
 
-    /// The arguments, of which the verb knows these. A newer client must not think that others had an effect.
+    /// The arguments, of which the verb knows these. A caller must not think that others had an effect.
     package func arguments(_ known: String...) throws(ServiceFailure) -> Arguments {
         try arguments(among: known)
     }
@@ -128,12 +128,12 @@ package final class Call {
             let key = (pair.key.string ?? pair.key.kind).prefix(64)
             throw ServiceFailure(
                 .invalid,
-                "\(verb) of \(service.name) has no argument \(key); leave it out, or update the scheduler")
+                "\(verb) of \(service.name) has no argument \(key); leave it out")
         }
         return Arguments(pairs: pairs)
     }
 
     package var unknownVerb: ServiceFailure {
-        ServiceFailure(.invalid, "the service \(service.name) has no verb \(verb); update the scheduler")
+        ServiceFailure(.invalid, "the service \(service.name) has no verb \(verb)")
     }
 }

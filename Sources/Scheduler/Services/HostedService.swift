@@ -31,6 +31,8 @@ package protocol HostedService: AnyObject {
     func stands(_ reply: NeutralValue, to verb: String) -> Bool
     /// Whether the answer to this verb waits for the tasks that are recalled; see `Recalls.swift`.
     func recallsTasks(_ verb: String) -> Bool
+    /// What holds up a call that its caller has stopped waiting for. The caller's timeout names it.
+    func whyUnanswered(_ call: Call, _ host: ServiceHost) -> String?
     /// A call that was kept has more credit, or is no longer open.
     func changed(_ call: Call, _ host: ServiceHost)
     /// Throws if the change does not fit the state, which only a damaged store can cause.
@@ -57,6 +59,7 @@ extension HostedService {
     package var wakeUp: Microseconds { .max }
     package func stands(_ reply: NeutralValue, to verb: String) -> Bool { true }
     package func recallsTasks(_ verb: String) -> Bool { false }
+    package func whyUnanswered(_ call: Call, _ host: ServiceHost) -> String? { nil }
     package func leads(_ host: ServiceHost) {}
     package func ownerLeft(_ owner: Owner, _ host: ServiceHost) {}
     package func taskEnded(_ task: TaskID, _ end: TaskEnd, _ host: ServiceHost) {}

@@ -10,7 +10,7 @@ extension Limits {
 }
 
 extension ServiceHost {
-    package var names: [String] { services.map(\.name) }
+    private var names: [String] { services.map(\.name) }
 
     // MARK: Calls
 
@@ -54,7 +54,8 @@ extension ServiceHost {
     package func take(_ demand: ServiceDemand, from session: SessionID) {
         guard let call = callers[session]?.open[demand.request] else { return }
         guard demand.limit > 0 else {
-            return cancel([call], ServiceFailure(.cancelled, "the call was cancelled"))
+            let message = call.service.whyUnanswered(call, self) ?? "the call was cancelled"
+            return cancel([call], ServiceFailure(.cancelled, message))
         }
         call.limit = max(call.limit, demand.limit)
         call.received = max(call.received, min(demand.received, call.sent))

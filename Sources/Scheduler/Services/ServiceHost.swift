@@ -38,6 +38,8 @@ package final class ServiceHost {
     /// Whether `runAtOnce` is allowed. It is only where no worker outlives the scheduler: such a worker
     /// could finish a task of which the next leader knows nothing, and which would then run a second time.
     package var mayRunAtOnce = false
+    /// What the autoscaler says about the pools that could run a task which waits for a slot.
+    package var describePools: (TaskID) -> [String] = { _ in [] }
     /// The same moment as `now`, by a clock that never jumps.
     package var instant = Instant.origin
     /// The workers that have parts of services, with the names of these, and how often that has changed.

@@ -249,6 +249,8 @@ def test_the_jobs_of_each_version_are_read(cluster, version):
     if version == "2":
         return
     assert client.enqueue(abs, 1, key="held").id == jobs["held"].id
-    assert jobs["backoff"].status().due - jobs["backoff"].details().errors[0][1] >= timedelta(days=20)
+    backoff = jobs["backoff"].status()
+    assert backoff.due - jobs["backoff"].details().errors[0][1] >= timedelta(days=20)
+    assert backoff.state == ("retryable" if backoff.due > datetime.now(timezone.utc) else "waiting")
     assert (jobs["replaced"].status().limit, jobs["replaced"].run_now()) == ("one", True)
     assert [jobs[key].result(SECONDS).stdout for key in ("replaced", "recalled")] == [b"new\n"] * 2

@@ -51,10 +51,10 @@ def settle(client):
     assert client.enqueue(abs, -1, keep=SECONDS).result(SECONDS) == 1
 
 
-def in_backoff(job, attempt):
+def after_failure(job, attempt, state="retryable"):
     def status():
         found = job.status()
-        return found if (found.state, found.attempt, found.task) == ("waiting", attempt, None) else None
+        return found if (found.state, found.attempt, found.task) == (state, attempt, None) else None
 
     return eventually(status, f"attempt {attempt} has failed")
 
@@ -73,7 +73,7 @@ def test_a_job_in_backoff_keeps_its_time_through_restarts(shared, client, tmp_pa
     if language == "swift":
         call = (isthmus.swift("snoozeThenFail"), tmp_path.name, 0, 9)
     job = client.enqueue(*call, retries=2, backoff=HOUR, backoff_max=4 * HOUR)
-    before = in_backoff(job, 1)
+    before = after_failure(job, 1)
     assert before.due - before.enqueued >= timedelta(hours=0.5)
     assert "attempt 1 has failed" in before.error
     for _ in range(2):
@@ -81,8 +81,9 @@ def test_a_job_in_backoff_keeps_its_time_through_restarts(shared, client, tmp_pa
         settle(client)
         assert job.status() == before
     assert job.run_now()
-    assert in_backoff(job, 2).due - before.enqueued >= timedelta(hours=1)
-    assert client.find_jobs("waiting").run_now().changed == 1
+    assert after_failure(job, 2).due - before.enqueued >= timedelta(hours=1)
+    assert not client.find_jobs("waiting")
+    assert client.find_jobs("retryable").run_now().changed == 1
     with pytest.raises((ConnectionError, isthmus.RemoteError)):
         job.result(SECONDS)
     assert [attempt for attempt, _, _ in job.details().errors] == [1, 2, 3]
@@ -102,7 +103,7 @@ def test_every_attempt_counts_against_the_rate(shared, client, tmp_path):
     assert all(call - began >= 0.3 * (index // 5) for index, call in enumerate(calls))
 
     hourly = client.enqueue(divmod, 1, 0, rate=Rate("hourly", 2, per=HOUR), retries=9)
-    in_backoff(hourly, 2)
+    after_failure(hourly, 2, "waiting")
     restart(shared)
     settle(client)
     assert hourly.status().attempt == 2
@@ -146,7 +147,7 @@ def test_jobs_in_backoff_do_not_hold_up_a_good_one(client, count, size):
     jobs = [
         client.enqueue(check, bytes(size), retries=1, backoff=HOUR, backoff_max=HOUR) for _ in range(count)
     ]
-    in_backoff(jobs[-1], 1)
+    after_failure(jobs[-1], 1)
     assert client.enqueue(check, b"", retries=1, backoff=HOUR, backoff_max=HOUR).result(SECONDS) == 1
 
 
@@ -158,7 +159,7 @@ def test_an_update_reaches_jobs_in_backoff_and_those_that_wait_for_a_slot(shared
         return tax
 
     failed = client.enqueue(version(0), 10, retries=1, backoff=HOUR, backoff_max=HOUR)
-    in_backoff(failed, 1)
+    after_failure(failed, 1)
     blockers = occupy(client, tmp_path / "gate")
     queued = [client.enqueue(version(0), 20) for _ in range(5)]
     assert client.find_jobs().update(version(5)) == isthmus.JobChanges(6, {})
@@ -302,7 +303,7 @@ def test_jobs_that_wait_for_their_limit_do_not_starve_others(shared, client, tmp
 
 
 def test_a_job_in_backoff_holds_no_place_of_its_limit(client):
-    in_backoff(client.enqueue(divmod, 1, 0, retries=1, backoff=HOUR, limit=Limit("c")), 1)
+    after_failure(client.enqueue(divmod, 1, 0, retries=1, backoff=HOUR, limit=Limit("c")), 1)
     assert client.enqueue(abs, -1, limit=Limit("c")).result(SECONDS) == 1
 
 

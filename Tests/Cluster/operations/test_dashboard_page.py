@@ -227,6 +227,7 @@ def test_an_operator_ends_a_delay_and_a_backoff(cluster, page, tmp_path):
     page.goto(f"{dashboard.url}#jobs")
     row = page.locator("tr", has_text=patient.id)
     expect(row).to_contain_text("has no database")
+    expect(row.locator(".badge")).to_have_text("retryable")
     expect(row.locator("[data-title^=Due]")).to_contain_text(re.compile(r"in \d+ (min|h)"))
     (tmp_path / "database").touch()
     button(row, "Run now").click()

@@ -29,6 +29,7 @@ def test_the_command_has_the_filters_of_the_page_and_runs_jobs_now(cluster, tmp_
     assert ids("--key", "order-1") == ids("--search", "order-1") == [failed[1].id]
     assert ids("--search", delayed.id) == [delayed.id]
     assert ids("--search", "no database") == [patient.id]
+    assert ids("--state", "retryable") == [patient.id]
     assert "order-2" in cluster.verb("jobs").stdout
     rows = [line.split() for line in cluster.verb("jobs", "--by-error").stdout.splitlines()[1:]]
     assert [row[0] for row in rows] == ["2", "1"]

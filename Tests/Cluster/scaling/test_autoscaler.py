@@ -100,6 +100,20 @@ def test_a_failing_provider_is_named_to_the_program_and_in_an_alert(scaled, clus
     assert future.cancel()
 
 
+def test_a_wait_for_a_job_names_the_nodes_that_do_not_join(scaled, cluster):
+    scaled.start(scaled.commands() | {"start": ["true", "{name}", "{arguments}"], "start_timeout": 0.5})
+    client = cluster.client()
+    job = client.enqueue(abs, 1)
+
+    def timeout_of(job):
+        with pytest.raises(TimeoutError) as raised:
+            job.result(0.01)
+        return str(raised.value)
+
+    eventually(lambda: "because a node did not join" in timeout_of(job), "the cause is named")
+    assert timeout_of(client.enqueue(abs, 1, delay=3600)).endswith("seconds: it is scheduled")
+
+
 @pytest.mark.parametrize(
     ("options", "expected"),
     [

@@ -32,7 +32,7 @@ def fill(client):
     eventually(lambda: failed.status().ended, "it fails")
     stopped = enqueue(isthmus.command("sleep"), "1000", key="cancelled")
     eventually(lambda: stopped.status().attempt, "it runs")
-    calls = handle.calls_of(client, "jobs")
+    calls = handle.calls_of(client)
     steps.run(enqueued.request(calls, "progress", stopped.status().task, done=1, message="half"))
     stopped.cancel()
     retried = enqueue(isthmus.command("sh"), "-c", "echo tried; exit 3", key="retried", retries=1)

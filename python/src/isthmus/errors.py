@@ -76,7 +76,7 @@ class ForkedClientError(ClusterError):
 
 
 class ServiceError(ClusterError):
-    """A queue, topic, lock or other service refused a request, or the scheduler is too old to offer it.
+    """A queue, topic, lock or other service refused a request.
 
     `code` is the protocol's name for the reason: "invalid", "tooLarge", "full", "limit", "lost", ...
     """

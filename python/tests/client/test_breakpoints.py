@@ -270,7 +270,7 @@ def test_another_client_cannot_answer(run, remote):
     terminal = run('print("value", client.submit(f, 1).result())')
     converse(terminal, "from isthmus_bridge.runtime.debugging.channel import _answers; print(*_answers)")
     number = terminal.until(PROMPT).split()[-1]
-    calls = handle.calls_of(remote.client(), "debugging")
+    calls = handle.calls_of(remote.client())
     body = call_body("debugging", "answer", number, handle.packed({"text": "x = 100\n"}))
     with pytest.raises(isthmus.ServiceError, match="no such debugger waits for this client"):
         steps.run(steps.ask(calls, call.Call(calls, body)))

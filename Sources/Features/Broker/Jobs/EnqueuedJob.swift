@@ -5,7 +5,7 @@ import Wire
 /// One call that a client has enqueued. It has a task only for the time of one attempt.
 final class EnqueuedJob: Waiting {
     enum State: String, CaseIterable {
-        case scheduled, waiting, running, succeeded, failed, cancelled
+        case scheduled, retryable, waiting, running, succeeded, failed, cancelled
     }
 
     /// Why it does not get a task before it is due. The numbers are stored.
@@ -185,11 +185,11 @@ final class EnqueuedJob: Waiting {
         return end.time + max(asked, least, end.state == .cancelled ? 0 : rules.keyHeldFor)
     }
 
-    /// A job in backoff is not `scheduled`: released programs rely on that state to mean a delay.
     func state(at now: Microseconds) -> State {
         if let end { return end.state }
         if isRunning { return .running }
-        return run == nil && wait == .delay && now < notBefore ? .scheduled : .waiting
+        guard run == nil, now < notBefore else { return .waiting }
+        return wait == .backoff ? .retryable : .scheduled
     }
 
     func note(_ error: AttemptError) {
@@ -209,13 +209,20 @@ final class EnqueuedJob: Waiting {
         return "all turns of the rate \(rate.name) are taken by jobs that have not started yet"
     }
 
+    /// The `error` of its status; empty if there is nothing to say.
+    /// - Parameter isPaused: whether its function is.
+    func reason(at now: Microseconds, isPaused: Bool) -> String {
+        let state = state(at: now)
+        guard state == .waiting || state == .retryable else { return error }
+        return isPaused ? "the jobs of \(path) are paused" : whyWaiting(at: now)
+    }
+
     /// - Parameter isPaused: whether its function is.
     func describe(at now: Microseconds, isPaused: Bool, adding more: [NeutralPair] = []) -> NeutralValue {
         func text(_ text: String) -> NeutralValue { text.isEmpty ? .null : .string(text) }
         func count(_ count: Int64) -> NeutralValue { count < 0 ? .null : .int(count) }
         let state = state(at: now)
-        let why =
-            state != .waiting ? error : isPaused ? "the jobs of \(path) are paused" : whyWaiting(at: now)
+        let why = reason(at: now, isPaused: isPaused)
         let fields: KeyValuePairs<String, NeutralValue> = [
             "id": .string(id), "state": .string(state.rawValue), "function": .string(function),
             "key": text(key), "enqueued": .int(enqueued), "due": .int(due), "ended": count(end?.time ?? -1),

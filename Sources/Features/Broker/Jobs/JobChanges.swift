@@ -15,36 +15,22 @@ enum JobAction: String {
     /// Besides those of the filter.
     fileprivate var argumentNames: [String] {
         switch self {
-        case .retry: ["after", "until", "force", "anew"]
-        case .update: ["after", "until", "definition"]
-        case .cancel: ["after", "until", "running"]
-        case .delete, .runNow: ["after", "until"]
+        case .retry: ["many", "after", "until", "force", "anew"]
+        case .update: ["many", "after", "until", "definition"]
+        case .cancel: ["many", "after", "until", "running"]
+        case .delete, .runNow: ["many", "after", "until"]
         }
     }
 }
 
 extension Jobs {
-    /// In the place of an id, it stands for all jobs that pass the filter.
-    private static var many: String { "*" }
-
-    /// Whether the call is for all jobs that pass its filter. A user's text never widens a request.
-    private func isForMany(_ call: Call, _ arguments: Arguments, _ host: ServiceHost) throws(ServiceFailure)
-        -> Bool
-    {
-        guard call.name == Self.many else { return false }
+    /// Whether the call is for all jobs that pass its filter. Only the argument `many` says so, because a
+    /// name or a filter may be a user's text, which must never widen a request.
+    private func isForMany(_ arguments: Arguments) throws(ServiceFailure) -> Bool {
+        guard try arguments.flag("many") == true else { return false }
         for name in JobFilter.textNames where try arguments.text(name) == "" {
             throw ServiceFailure(.invalid, "the filter `\(name)` is empty; give a text, or leave it out")
         }
-        // Asking for no arguments throws exactly if the call has some.
-        let isBare = (try? call.arguments()) != nil
-        guard isBare, call.caller.kind != .guest else { return true }
-        // Clients of 0.4.0 send a bare call for a job whose id is "*". Their `delete` of all jobs is the same
-        // request, so that one has to go on working.
-        guard JobAction(rawValue: call.verb) == .delete else { return false }
-        host.warn(
-            "deletion of all jobs",
-            "all finished jobs are deleted for a client of version 0.4.0, which also asks for that when it "
-                + "is given the id `*`. Upgrade the client")
         return true
     }
 
@@ -58,7 +44,7 @@ extension Jobs {
     func change(_ call: Call, by action: JobAction, _ host: ServiceHost) throws(ServiceFailure) {
         let arguments = try call.arguments(among: JobFilter.argumentNames + action.argumentNames)
         let filter = try JobFilter(arguments, now: host.now)
-        let isOne = try !isForMany(call, arguments, host)
+        let isOne = try !isForMany(arguments)
         let stops = try arguments.flag("running") ?? true
         let retrying = Retrying(
             isOne: isOne, takesCancelled: isOne || filter.state != nil,
@@ -90,7 +76,8 @@ extension Jobs {
             seen += 1
             guard let job = entry.job, filter.matches(job, &budget) else { continue }
             // `update` searches the arguments.
-            budget.spend(ScanBudget.row + (code == nil ? 0 : 2 * (job.arguments?.bytes.count ?? 0)))
+            let searches = code == nil ? 0 : Self.makersOfCode.count
+            budget.spend(ScanBudget.row + searches * (job.arguments?.bytes.count ?? 0))
             var verdict = Verdict.passed
             switch action {
             case .retry: verdict = retry(job, retrying, for: call, host)
@@ -201,10 +188,12 @@ extension Jobs {
         return .changed
     }
 
-    /// The modules that make the classes and functions which a pickle has by value.
-    private static let makersOfCode = ["isthmus_bridge.classes", "isthmus_bridge.namespaces"].map {
-        TextSearch($0)
-    }
+    /// The modules that make the classes and functions which a pickle has by value. Stored pickles may have
+    /// the names that these modules had before they moved into `pickles`.
+    private static let makersOfCode = [
+        "isthmus_bridge.pickles.classes", "isthmus_bridge.pickles.namespaces", "isthmus_bridge.classes",
+        "isthmus_bridge.namespaces",
+    ].map { TextSearch($0) }
 
     private static func whyNot(give new: Job, to job: EnqueuedJob, insteadOf old: Job, isNamed: Bool)
         -> String?

@@ -100,10 +100,10 @@ struct JobFilter {
         [path, function] + (path.lastIndex(of: ":").map { [String(path[$0...].dropFirst())] } ?? [])
     }
 
-    /// When it has ended, or else when an attempt has failed or its delay was over.
+    /// When it has ended, or else when an attempt has failed or its delay or backoff was over.
     private func lastChange(of job: EnqueuedJob) -> Microseconds {
         if let end = job.end { return end.time }
-        return max(job.errors.last?.time ?? .min, job.wait == .delay && job.due <= now ? job.due : .min)
+        return max(job.errors.last?.time ?? .min, job.wait != .notAtAll && job.due <= now ? job.due : .min)
     }
 
     func matches(_ job: EnqueuedJob, _ budget: inout ScanBudget) -> Bool {

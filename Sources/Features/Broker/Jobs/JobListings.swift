@@ -14,6 +14,21 @@ extension Jobs {
         job.describe(at: host.now, isPaused: state.isPaused(job.function, at: job.path), adding: more)
     }
 
+    /// What is known to hold up a job or a step.
+    func obstacles(to job: EnqueuedJob, _ host: ServiceHost) -> [String] {
+        let reason = job.reason(at: host.now, isPaused: state.isPaused(job.function, at: job.path))
+        let reasons = reason.isEmpty ? [] : [reason]
+        if job.awaitsSteps, let name = job.steps?.awaited.min(), let step = job.steps?.byName[name] {
+            return reasons + obstacles(to: step, host)
+        }
+        guard job.state(at: host.now) == .waiting else { return reasons }
+        if let task = job.task { return reasons + host.describePools(task) }
+        guard !job.needsPlace, !job.needsTurn, job.definition?.runs ?? 0 > 0 else { return reasons }
+        // Only the first jobs of a backlog have tasks, and the others wait for the same workers.
+        let earlier = state.tasks.first { $0.value.definition === job.definition && !$0.value.isRunning }
+        return reasons + (earlier.map { host.describePools($0.key) } ?? [])
+    }
+
     /// The latest first. A page looks at a bounded number of jobs, so it may be short without being the last.
     func list(_ call: Call, isPage: Bool, _ host: ServiceHost) throws(ServiceFailure) {
         let arguments = try call.arguments(among: JobFilter.argumentNames + ["limit", "before"])

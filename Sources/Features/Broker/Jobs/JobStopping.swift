@@ -36,7 +36,8 @@ extension Jobs: StoppableService {
         starter.decide(for: self, host)
         let running = state.tasks.values.map { $0.step?.job ?? $0 }
         let totals = state.accounts.totals
-        let unfinished = [.scheduled, .waiting, .running].reduce(0) { $0 + totals[$1, default: 0] }
+        let states: [EnqueuedJob.State] = [.scheduled, .retryable, .waiting, .running]
+        let unfinished = states.reduce(0) { $0 + totals[$1, default: 0] }
         var jobs = JobsAtStop()
         jobs.running = Set(running.map(\.number)).count
         jobs.waiting = unfinished - Set(running.filter { $0.end == nil }.map(\.number)).count

@@ -141,6 +141,12 @@ final class Jobs: TaskFollower {
         answerWaiting(for: job, host)
     }
 
+    func whyUnanswered(_ call: Call, _ host: ServiceHost) -> String? {
+        guard call.verb == Verb.result.rawValue, let job = state.jobs[call.name] else { return nil }
+        let summary = "it is \(job.state(at: host.now).rawValue)"
+        return ([summary] + obstacles(to: job, host)).joined(separator: "; ")
+    }
+
     func changed(_ call: Call, _ host: ServiceHost) {
         waiting[call.name]?.results.removeAll { !$0.isOpen }
         waiting[call.name]?.cancellations.removeAll { !$0.isOpen }

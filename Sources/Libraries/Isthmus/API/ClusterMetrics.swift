@@ -24,7 +24,6 @@ public enum ClusterMetrics {
 
     /// Reports through this session, until its lease ends.
     static func attach(_ session: ClientSession) {
-        guard session.state.withLock({ $0.calls.services.contains("metrics") }) else { return }
         let endpoint = ServiceEndpoint(session, "metrics", "process", isOfTasks: false)
         MetricReporter.shared.open(for: session) { report in
             // The program hears of a lost session through its tasks.

@@ -40,7 +40,7 @@ extension Client {
 
 /// The field `cache` in the definition of a Swift function.
 struct ResultCaching: Hashable, Sendable, Codable {
-    /// The keyword of a call that removes the results. An executable of an earlier release refuses it.
+    /// The keyword of a call that removes the results.
     static let clearing = "isthmus: clear cached results"
 
     let directory: String?

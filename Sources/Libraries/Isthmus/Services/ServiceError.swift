@@ -4,7 +4,7 @@ public import FoundationEssentials
 ///
 /// If the session with the scheduler has ended, services throw `IsthmusError.sessionLost` or `closed`.
 public struct ServiceError: Error, Sendable, Hashable, CustomStringConvertible {
-    /// The kind of a failure. A newer scheduler may have further ones.
+    /// The kind of a failure.
     public struct Code: RawRepresentable, Sendable, Hashable {
         /// The code as the protocol has it.
         public let rawValue: String
@@ -26,7 +26,7 @@ public struct ServiceError: Error, Sendable, Hashable, CustomStringConvertible {
         public static let cancelled = Code(rawValue: "cancelled")
         /// The `timeout` has passed.
         public static let timedOut = Code(rawValue: "timedOut")
-        /// The scheduler or the broker does not have this service.
+        /// The broker, or the consistency of a cache, does not offer this operation.
         public static let unsupported = Code(rawValue: "unsupported")
         /// Redis cannot be reached. The request may have taken effect.
         public static let unreachable = Code(rawValue: "unreachable")

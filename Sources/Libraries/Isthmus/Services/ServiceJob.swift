@@ -49,10 +49,6 @@ struct ServiceJob {
         -> String?
     {
         guard var code = try session.shipment.forJob(withFiles: true) else { return nil }
-        // The release that has this service is the first whose jobs keep code.
-        guard session.state.withLock({ $0.calls.services.contains("executors") }) else {
-            return "this client's files and environment, which the scheduler cannot keep: update it"
-        }
         let room = Limits.serviceValueBytesMax - values.byteCount
         let tooLarge = "a definition keeps at most \(Limits.serviceValueBytesMax >> 20) MiB"
         let hasEngine = (options.placement.backend ?? "native") != "native"

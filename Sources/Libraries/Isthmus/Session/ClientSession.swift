@@ -283,6 +283,7 @@ final class ClientSession: Sendable {
     }
 
     func cancelAll(running: Bool) {
+        for task in deferredTasks { task.cancel(running: running) }
         for pool in busyPools { pool.cancelAll(running: running) }
         let mustWake = state.withLock { state in
             var isAsked = false
@@ -403,9 +404,8 @@ extension ClientSession {
         }
     }
 
-    func welcomed(tasks: Int, bytes: Int, durability: Client.Durability, services: Set<String>) {
+    func welcomed(tasks: Int, bytes: Int, durability: Client.Durability) {
         state.withLock { state in
-            state.calls.services = services
             state.durability = durability
             state.credit.grant(tasks: tasks, bytes: bytes)
             if case .opening = state.phase { state.phase = .open }

@@ -12,13 +12,9 @@ extension ClusterCalls {
         _ name: String, _ arguments: [String: String] = [:], as type: Report.Type
     ) async throws -> Report {
         if onlyViews?.contains(name) == false { throw CommandFailure(PlainControlClient.refusal) }
-        do {
-            let response = try await calls.inspect(
-                .with { ($0.view, $0.arguments) = (name, arguments) }, metadata: metadata,
-                options: ControlClient.serviceOptions)
-            return try View.decode(response.json, as: type)
-        } catch let error as RPCError where error.code == .unimplemented {
-            throw CommandFailure("the scheduler is too old for this command; upgrade it")
-        }
+        let response = try await calls.inspect(
+            .with { ($0.view, $0.arguments) = (name, arguments) }, metadata: metadata,
+            options: ControlClient.serviceOptions)
+        return try View.decode(response.json, as: type)
     }
 }

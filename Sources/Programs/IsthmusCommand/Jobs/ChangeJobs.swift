@@ -25,8 +25,9 @@ struct ChosenJobs: ParsableArguments {
     /// - Parameter done: what has happened to a job, as in "retried".
     func change(_ verb: String, _ own: [String: NeutralValue?] = [:], done: String) async throws {
         var (changed, skipped) = (Int64(0), [String: Int64]())
-        for name in jobs.isEmpty ? ["*"] : jobs {
+        for name in jobs.isEmpty ? ["all"] : jobs {
             var arguments = own
+            arguments["many"] = .bool(jobs.isEmpty)
             repeat {
                 let step = try await cluster.ask("jobs", verb, name, arguments: filter.arguments(arguments))
                     .result
@@ -77,7 +78,7 @@ struct RetryJobs: AsyncParsableCommand {
     @Flag(help: "Run all steps again. Otherwise a job goes on at its failed step.") var anew = false
 
     func run() async throws {
-        let arguments: [String: NeutralValue?] = ["force": .bool(force), "anew": anew ? .bool(true) : nil]
+        let arguments: [String: NeutralValue?] = ["force": .bool(force), "anew": .bool(anew)]
         try await chosen.change("retry", arguments, done: "retried")
     }
 }

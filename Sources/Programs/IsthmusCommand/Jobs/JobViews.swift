@@ -81,19 +81,19 @@ enum JobViews {
             throw ViewFailure(
                 .invalid, "`do` is retry, cancel, delete or run_now, with either `id` or a filter")
         }
-        // The service would take this name for all jobs.
-        if given["id"] == "*" { throw ViewFailure(.notFound, "there is no job \"*\"") }
         let maySkip = try flag("may_skip", given)
         var arguments = Dictionary(uniqueKeysWithValues: filter)
+        arguments["many"] = .bool(given["id"] == nil)
         for name in ["until", "as_of"] where given[name] != nil {
             arguments[name] = NeutralValue(try given.number(name, in: 0...Int.max, or: 0))
         }
         if try flag("force", given) { arguments["force"] = .bool(true) }
         if try flag("anew", given) { arguments["anew"] = .bool(true) }
+        let name = given["id"] ?? "all"
         var changed: Int64 = 0
         var skipped: [String: Int64] = [:]
         while true {
-            let step = try await value(control, "jobs", verb, given["id"] ?? "*", arguments.map { ($0, $1) })
+            let step = try await value(control, "jobs", verb, name, arguments.map { ($0, $1) })
             changed += ServiceRow(step).number("changed") ?? 0
             skipped.merge(step.skippedJobs, uniquingKeysWith: +)
             guard let next = ServiceRow(step).number("next") else { break }

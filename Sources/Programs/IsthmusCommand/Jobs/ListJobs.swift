@@ -113,8 +113,7 @@ struct ListJobs: AsyncParsableCommand {
         var (failed, groups) = (filter, [[String]: (count: Int, example: ServiceRow)]())
         failed.state = .failed
         _ = try await scan(failed, most: .max) { job in
-            // An older scheduler names no groups.
-            groups[[job["path"], job.text("error_group") ?? job["error"]], default: (0, job)].count += 1
+            groups[[job["path"], job["error_group"]], default: (0, job)].count += 1
         }
         let ordered = groups.values.sorted { ($0.count, $0.example["id"]) > ($1.count, $1.example["id"]) }
         if json {

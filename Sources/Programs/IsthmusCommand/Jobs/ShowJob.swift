@@ -1,5 +1,4 @@
 internal import ArgumentParser
-internal import FoundationEssentials
 internal import Inspection
 internal import Isthmus
 internal import LocalCluster
@@ -45,6 +44,11 @@ struct ShowJob: AsyncParsableCommand {
         return steps
     }
 
+    /// Whether a job or a step waits for its due time.
+    private static func isEarly(_ row: ServiceRow) -> Bool {
+        row["state"] == "scheduled" || row["state"] == "retryable"
+    }
+
     private static func table(of steps: [ServiceRow]) -> String {
         if steps.isEmpty { return "" }
         var table = Table([
@@ -52,7 +56,7 @@ struct ShowJob: AsyncParsableCommand {
             .text("ENDED"), .text("ID"), .text("ERROR"),
         ])
         for step in steps {
-            let end = step["state"] == "scheduled" ? "due \(step.time("due"))" : step.time("ended")
+            let end = isEarly(step) ? "due \(step.time("due"))" : step.time("ended")
             table.add([
                 step["name"], step.flag("sleep") ? "(sleep)" : step["path"], step["state"], step["attempt"],
                 step.time("enqueued"), end, step["id"], step["error"],
@@ -82,8 +86,7 @@ struct ShowJob: AsyncParsableCommand {
         } else if state == "failed" {
             lines.append("  it cannot be retried, because an earlier release has not kept its arguments")
         }
-        let now = Int64(Date.now.timeIntervalSince1970 * 1e6)
-        if state == "scheduled" || state == "waiting" && job.number("due") ?? 0 > now {
+        if isEarly(job) {
             lines.append("  `isthmus jobs run-now \(id)` ends its wait")
         }
         return lines.map { $0 + "\n" }.joined()

@@ -24,7 +24,7 @@ struct Jobs: AsyncParsableCommand {
 /// The options that select jobs.
 struct JobFilterOptions: ParsableArguments {
     enum State: String, ExpressibleByArgument, CaseIterable {
-        case scheduled, waiting, running, succeeded, failed, cancelled
+        case scheduled, retryable, waiting, running, succeeded, failed, cancelled
     }
 
     @Option(help: "Only jobs in this state.") var state: State?

@@ -27,8 +27,7 @@ struct RestartExecutors: AsyncParsableCommand {
             text += "worker \(name) has not answered; it replaces its executors when it is back\n"
         }
         for name in report.skipped.map({ Pretty.escaped($0) }) {
-            text +=
-                "worker \(name) is of another engine or an older release; restart its processes yourself\n"
+            text += "worker \(name) is of another engine; restart its processes yourself\n"
         }
         try Screen.show(text)
     }

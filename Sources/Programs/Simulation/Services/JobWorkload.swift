@@ -2,8 +2,9 @@
 //
 // Each confirmed job ends exactly once, as its last task did and with its latest arguments. A task calls its
 // function at most once. The attempts that the store has keep to the retries, the due times, the rate and the
-// limit, and no key stands for two jobs.
+// limit, and no key stands for two jobs. A job is `retryable` only in a backoff that the store has.
 
+import Broker
 import Services
 import TaskModel
 import Wire
@@ -21,6 +22,8 @@ final class JobWorkload: ServiceWorkload {
         var isCancelled = false
         var isReplaced = false
         var retriesLeft = JobWorkload.retries
+        /// When each of its backoffs ends.
+        var retryTimes: Set<Int64> = []
         var end: String?
     }
 
@@ -52,6 +55,7 @@ final class JobWorkload: ServiceWorkload {
     func act(as user: ServiceUser) {
         guard !confirmed.isEmpty, world.random.happens(300) else { return enqueue(as: user) }
         let id = world.random.element(of: confirmed)
+        checkStatus(of: id, as: user)
         if world.random.happens(300) {
             user.call("jobs", "run_now", id)
             return
@@ -62,6 +66,19 @@ final class JobWorkload: ServiceWorkload {
             let hasRun = calls.keys.contains { jobOfTask[$0] == id }
             world.expect(!hasRun, "the job \(id) is cancelled before it began, and has run")
             neverBegun.insert(id)
+        }
+    }
+
+    /// The reply may be older than the store, so it is compared with all backoffs that the job has had.
+    private func checkStatus(of id: String, as user: ServiceUser) {
+        user.call("jobs", "status", id) { [self] _, reply in
+            guard let state = reply.value["state"]?.string, case .int(let due)? = reply.value["due"] else {
+                return
+            }
+            let isAfterFailure = jobs[id]?.retryTimes.contains(due) == true
+            let mayBeRetryable = isAfterFailure || !hasOneClock
+            world.expect(state != "retryable" || mayBeRetryable, "\(id) is retryable without a backoff")
+            world.expect(state != "scheduled" || !isAfterFailure, "\(id) is scheduled in its backoff")
         }
     }
 
@@ -134,15 +151,16 @@ final class JobWorkload: ServiceWorkload {
     }
 
     private func add(_ id: String, _ change: Change) {
-        let key = change.texts[0]
+        let key = change.texts[JobText.key.rawValue]
+        let enqueued = change.numbers[JobNumber.enqueued.rawValue]
         let isFree = key.isEmpty || !jobs.values.contains { $0.key == key && $0.end == nil }
         world.expect(jobs[id] == nil && isFree, "the job \(id) or its key exists twice")
-        world.expect(key != "held" || change.numbers[2] >= heldUntil, "\(id) takes a key that is held")
+        world.expect(key != "held" || enqueued >= heldUntil, "\(id) takes a key that is held")
         stored.insert(change.values[0].label)
         jobs[id] = Stored(
-            key: key, hasRate: !change.texts[3].isEmpty, limit: change.texts[5],
-            label: change.values[0].label,
-            due: change.numbers[3])
+            key: key, hasRate: !change.texts[JobText.rateName.rawValue].isEmpty,
+            limit: change.texts[JobText.limitName.rawValue], label: change.values[0].label,
+            due: change.numbers[JobNumber.due.rawValue])
     }
 
     private func run(_ job: inout Stored, _ id: String, as task: TaskID) {
@@ -174,6 +192,7 @@ final class JobWorkload: ServiceWorkload {
             world.expect(isRetry || left == job.retriesLeft, "\(id) has \(left) retries left")
             if isRetry {
                 world.count(service: .jobRetried)
+                job.retryTimes.insert(numbers[1])
                 let isLate = numbers[1] >= job.due + Self.backoff / 2
                 world.expect(isLate || !hasOneClock, "\(id) is retried without its backoff")
             }

@@ -1,3 +1,4 @@
+import Services
 import SessionTransport
 
 /// A request to the loop from another thread. `abandon` is called instead of `answer` if the loop has ended.
@@ -34,6 +35,7 @@ final class ControlDesk: Part {
         self.mailbox = mailbox
         explainer = Explainer(
             basics, inspector: inspector, catalog: catalog, ledger: ledger, attempts: attempts)
+        hosting.host.describePools = { [weak explainer] in explainer?.describePools(for: $0) ?? [] }
     }
 
     /// Closes the mailbox, and lets all unanswered requests fail.

@@ -60,6 +60,11 @@ final class Explainer: Part {
             parent: parent)
     }
 
+    func describePools(for id: TaskID) -> [String] {
+        guard let handle = core.task(id) else { return [] }
+        return catalog.placements.pools.details(of: handle, core)
+    }
+
     private static var dependenciesShownMax: Int { 10 }
 
     /// What holds up the lost value that a task has or waits for. Its recomputation may wait for another one.

@@ -16,7 +16,7 @@ final class NodeService: UnstoredService {
         _ = try call.arguments()
         let answer = NeutralValue(pairs: [
             "nodes": .array(inspector.workerNodes().map(Self.row)),
-            "expects_more": .bool(!inspector.configuration.expected.isEmpty), "session_labels": .bool(true),
+            "expects_more": .bool(!inspector.configuration.expected.isEmpty),
         ])
         host.answer(call, answer)
     }

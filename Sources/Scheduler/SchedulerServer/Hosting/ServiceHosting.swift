@@ -91,11 +91,6 @@ final class ServiceHosting: Part {
         return host
     }
 
-    var serviceFields: [Field] {
-        let names = host.names
-        return names.isEmpty ? [] : [Field("services", .string(names.joined(separator: "\n")))]
-    }
-
     func take(_ call: ServiceCall, from client: ClientPeer) throws(WireError) {
         if let access = client.access, access.isSuspended(in: tables) {
             return client.link.write(TaskAccess.denial(of: call))

@@ -24,9 +24,9 @@ extension HostRig {
         -> [NeutralValue]
     {
         var (counts, arguments) = ([NeutralValue](), filter)
-        arguments["after"] = .int(0)
+        arguments["many"] = .bool(true)
         repeat {
-            let step = try call("jobs", verb, "*", arguments).value
+            let step = try call("jobs", verb, "all", arguments).value
             counts.append(try #require(step["changed"]))
             (arguments["after"], arguments["until"]) = (step["next"], step["until"])
         } while arguments["after"] != .null
@@ -125,15 +125,29 @@ private func filled(_ count: Int) -> EncodedValue { EncodedValue(.raw, [UInt8](r
     @Test func neitherAnIdNorAnEmptyFilterStandsForAllJobs() throws {
         try rig.enqueue("a")
         rig.fail()
-        #expect(try rig.call("jobs", "retry", "*").value == .null)
-        for verb in ["retry", "delete", "cancel_many"] {
-            #expect(try rig.call("jobs", verb, "*", ["error": .string("")]).isError)
-            #expect(try rig.call("jobs", verb, "*", ["function": .string("")]).isError)
+        for verb in ["retry", "delete", "cancel_many", "run_now"] {
+            for id in ["*", "all"] {
+                #expect(try rig.call("jobs", verb, id).value == .null)
+                #expect(try rig.call("jobs", verb, id, ["state": .string("failed")]).value == .null)
+            }
+            for name in ["error", "function"] {
+                #expect(try rig.call("jobs", verb, "all", ["many": .bool(true), name: .string("")]).isError)
+            }
         }
         #expect(try rig.status("a") == "failed")
-        // A client of 0.4.0 deletes all jobs so.
-        #expect(try rig.call("jobs", "delete", "*").value["changed"] == .int(1))
-        #expect(rig.warnings.contains { $0.contains("Upgrade the client") })
+        #expect(try rig.changeAll("delete") == [.int(1)])
+    }
+
+    @Test(arguments: ["classes", "namespaces", "pickles.classes", "pickles.namespaces"])
+    func argumentsWithCodeOfAScriptAreNotUpdated(module: String) throws {
+        try rig.enqueue("a", of: "1@old", ["delay_us": .int(second)])
+        try rig.enqueue("b", of: "2@new", ["delay_us": .int(second)])
+        let pickle = EncodedValue(.pickle, Array("isthmus_bridge.\(module)".utf8))
+        _ = try rig.call("jobs", "enqueue", "c", ["definition": .string("1@old")], values: [pickle])
+        for (id, count) in [("a", Int64(1)), ("c", 0)] {
+            let reply = try rig.call("jobs", "update", id, ["definition": .string("2@new")])
+            #expect(reply.value["changed"] == .int(count))
+        }
     }
 
     @Test func manyJobsAreListedAndChangedInSteps() throws {

@@ -49,6 +49,14 @@ final class HostRig {
         return try #require(reply())
     }
 
+    /// What a wait for a job is told when its time is up.
+    func timeOutWaiting(for id: String) throws -> String? {
+        let reply = try begin("jobs", "result", id)
+        host.take(ServiceDemand(request: request, received: 0, limit: 0), from: SessionID(1))
+        turn()
+        return reply()?.value["message"]?.string
+    }
+
     func outwaitRecalls() {
         host.instant = host.instant + Limits.recallWaitMax
         turn()

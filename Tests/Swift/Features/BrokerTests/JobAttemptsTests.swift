@@ -54,6 +54,44 @@ extension HostRig {
         #expect(rig.host.bytes == 0 && rig.lasting.isEmpty && rig.host.wakeUp == .max)
     }
 
+    @Test(arguments: [false, true]) func aJobIsRetryableUntilItsBackoffEnds(fromSnapshot: Bool) throws {
+        func expect(_ state: String) throws {
+            let totals = try rig.call("jobs", "list_totals", "").value
+            guard case .array(let rows) = totals else { preconditionFailure("the totals are a list") }
+            #expect(try rig.status("a") == state)
+            for name in ["scheduled", "retryable", "waiting"] {
+                let count = NeutralValue.int(name == state ? 1 : 0)
+                let counts = try rig.call("jobs", "list_counts", "", ["state": .string(name)]).value
+                #expect(rows[0][name] == count && counts["states"]?[name] == count)
+            }
+        }
+        try rig.enqueue("a")
+        rig.failAttempt(retries: 1, backoff: hour)
+        try expect("retryable")
+        try rig.failOver(after: hour / 2, fromSnapshot: fromSnapshot)
+        try expect("retryable")
+        rig.pass(hour, endingTasks: false)
+        try expect("waiting")
+    }
+
+    @Test func aWaitThatTimesOutIsToldWhatHoldsUpTheJob() throws {
+        rig.host.describePools = { _ in ["no node joins"] }
+        try rig.enqueue("retried")
+        rig.failAttempt(retries: 1, backoff: hour)
+        let retried = "it is retryable; attempt 1 has failed, and is retried: OSError: down"
+        #expect(try rig.timeOutWaiting(for: "retried") == retried)
+
+        // Their arguments fill the room for tasks, so that the last job gets none.
+        let count = 4 << 20
+        let arguments: [UInt8] = [0x91, 0xc6, 0, 0x40, 0, 0] + [UInt8](repeating: 0, count: count)
+        let last = Limits.servedBytesMax / count
+        for number in 0...last { try rig.enqueue("\(number)", arguments: arguments) }
+        #expect(try rig.status("\(last)", "task") == nil)
+        for id in ["0", "\(last)"] {
+            #expect(try rig.timeOutWaiting(for: id) == "it is waiting; no node joins")
+        }
+    }
+
     @Test(arguments: [false, true]) func aBackoffHasNoTaskAndOutlastsLeaders(fromSnapshot: Bool) throws {
         try rig.enqueue("a")
         for retry in Int64(1)...2 {
@@ -77,6 +115,7 @@ extension HostRig {
         try rig.failOver(after: second)
         rig.takeBackTask(.refused)
         #expect(try rig.number("a", "due") == .int(failed + hour) && rig.unfinished.isEmpty)
+        #expect(try rig.status("a") == "retryable")
     }
 
     @Test(arguments: [KeptOutcome.Ending.ordinary, .crashed, .workerLeft, .snoozed(0)])

@@ -46,7 +46,8 @@ extension NeutralValue {
         for number in 0..<600 { try rig.failed("\(number)", number == 0 ? long + "b" : long) }
         let filter: [String: NeutralValue] = ["error": .string(long.prefix(500) + "b")]
         for verb in ["list", "list_page", "list_counts"] { #expect(try rig.scan(verb, filter).turns > 2) }
-        let step = try rig.call("jobs", "delete", "*", ["error": .string("none")]).value
+        let step = try rig.call("jobs", "delete", "all", ["many": .bool(true), "error": .string("none")])
+            .value
         #expect(step["next"] != .null)
 
         let reply = try rig.begin("jobs", "list", "", filter)
@@ -78,7 +79,7 @@ extension NeutralValue {
         }
         #expect(try rig.ids(["key": .string("order-50")]) == ["b"])
         for name in ["key", "search", "error_group"] {
-            #expect(try rig.call("jobs", "delete", "*", [name: .string("")]).isError)
+            #expect(try rig.call("jobs", "delete", "all", ["many": .bool(true), name: .string("")]).isError)
         }
     }
 
@@ -108,20 +109,24 @@ extension NeutralValue {
         try rig.failed("new", "down")
         let filter: [String: NeutralValue] = [
             "error": .string("down"), "until": counted["until"] ?? .null, "as_of": counted["as_of"] ?? .null,
+            "many": .bool(true),
         ]
-        #expect(try rig.call("jobs", "delete", "*", filter).value["changed"] == .int(1))
+        #expect(try rig.call("jobs", "delete", "all", filter).value["changed"] == .int(1))
         #expect(try rig.ids(["state": .string("failed")]) == ["new", "ends later"])
     }
 
     @Test func aJobThatBecomesDueAfterTheCountIsNotCancelledAsWaiting() throws {
+        try rig.enqueue("in backoff")
+        rig.failAttempt(retries: 1, backoff: second)
         try rig.enqueue("counted")
         try rig.enqueue("due later", ["delay_us": .int(second)])
         var filter: [String: NeutralValue] = ["state": .string("waiting")]
         filter["as_of"] = try rig.scan("list_counts", filter).value["as_of"]
         rig.pass(2 * second, endingTasks: false)
         #expect(try rig.status("due later") == "waiting")
-        #expect(try rig.call("jobs", "cancel_many", "*", filter).value["changed"] == .int(1))
-        #expect(rig.cancelled == [rig.tasks[0]])
+        filter["many"] = .bool(true)
+        #expect(try rig.call("jobs", "cancel_many", "all", filter).value["changed"] == .int(1))
+        #expect(rig.cancelled == [rig.tasks[1]])
     }
 
     @Test func ofTooManyFunctionsThoseWithFailuresAreListed() throws {

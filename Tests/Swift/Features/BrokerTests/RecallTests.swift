@@ -8,7 +8,7 @@ import Wire
     private let rig = HostRig(now: 1_800_000_000_000_000)
 
     private func cancelAll() throws -> () -> ServiceReply? {
-        try rig.begin("jobs", "cancel_many", "*", ["running": .bool(false)])
+        try rig.begin("jobs", "cancel_many", "all", ["many": .bool(true), "running": .bool(false)])
     }
 
     @Test func theAnswerAndLaterOnesWaitUntilEachTaskHasEndedOrBegun() throws {

@@ -25,13 +25,44 @@ import Testing
         try cluster.start(options: options)
     }
 
+    @Test func `A wait that times out names the nodes that do not join`() async throws {
+        let cluster = try DurableCluster()
+        let file = cluster.folder + "/scaling.toml"
+        let settings = """
+            cluster = "absent"
+            [[pool]]
+            name = "far"
+            provider = "command"
+            max = 1
+            start_timeout = 0.5
+            connect = "\(cluster.address)"
+            start = ["true", "{name}", "{arguments}"]
+            stop = ["true", "{name}"]
+            list = ["true"]
+            """
+        try Data(settings.utf8).write(to: URL(fileURLWithPath: file))
+        try restart(cluster, options: ["--autoscale", file])
+        let client = try await Client(connecting: cluster.address)
+        let options = TaskOptions(placement: .init(affinity: ["pool": "far"]))
+        let job = try await client.enqueue(.python("operator:neg"), 1, options: options)
+        try await eventually("the timeout names the cause") {
+            do {
+                _ = try await job.result(as: Int.self, timeout: .milliseconds(10))
+                return false
+            } catch let error as ServiceError where error.code == .timedOut {
+                return error.message.contains("the pool lacks workers, because a node did not join")
+            }
+        }
+        await client.close()
+    }
+
     @Test func `A Swift job snoozes and backs off, and keeps its time through restarts`() async throws {
         let (cluster, swift) = (try DurableCluster(), ["--swift", try Build.product("TestFunctions")])
         try restart(cluster, options: swift)
         let client = try await Client(connecting: cluster.address)
         let options = TaskOptions(retries: .init(1, backoff: Self.hour, maxBackoff: Self.hour))
         let job = try await client.enqueue(.swift("snoozeThenFail"), "runs", 1, 1, options: options)
-        for state in [JobStatus.State.scheduled, .waiting] {
+        for state in [JobStatus.State.scheduled, .retryable] {
             try await eventually("it is \(state)") {
                 let status = try await job.status()
                 return status.state == state && status.due > Date() + 1_500

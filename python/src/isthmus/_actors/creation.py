@@ -28,7 +28,6 @@ from ..options import CONCURRENCY_MAX, ActorRole, SwiftFunction, TaskOptions
 from . import held_up, limits
 from .about import About, about_constructor
 from .listing import find
-from .service import SERVICE
 from .target import OF_HOST, Target, check_call_options
 
 #: For each session, the client whose batch has its detached actors.
@@ -170,7 +169,7 @@ class Recipe:
     def make(self, args: tuple[Any, ...], kwargs: dict[str, Any], code: Code | None = None) -> Target:
         """Make an actor, or find the one with its name. With `code`, it always starts afresh from that."""
         client, name = self._client, self._settings.name
-        calls_of(client, SERVICE)
+        calls_of(client)
         while True:
             found = None if name is None else find(client, name, {})
             if found is None:

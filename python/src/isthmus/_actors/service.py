@@ -16,7 +16,7 @@ SERVICE: Final = "actors"
 
 def request(client: Owner, verb: str, name: str = "", **arguments: object) -> Call[Any]:
     """Make a call that the scheduler answers at once, and wait for it."""
-    calls = calls_of(client, SERVICE)
+    calls = calls_of(client)
     call: Call[Any] = Call(calls, call_body(SERVICE, verb, name, packed(arguments)))
     run(ask(calls, call))
     return call
@@ -24,7 +24,7 @@ def request(client: Owner, verb: str, name: str = "", **arguments: object) -> Ca
 
 def running_output(engine: Engine, arguments: dict[str, object]) -> Any:
     """What a running task of this session has written. The service answers that for any task."""
-    calls = calls_in(engine, SERVICE, is_of_task=False)
+    calls = calls_in(engine, is_of_task=False)
     call: Call[Any] = Call(calls, call_body(SERVICE, "output", "output", packed(arguments)))
     run(ask(calls, call))
     return call.result()

@@ -39,7 +39,7 @@ class CheckpointStore:
                 "from __checkpoint__ where it is",
                 len(data),
             )
-        calls = calls_of(_own_client(), SERVICE)
+        calls = calls_of(_own_client())
         body = records.call_body(SERVICE, "save", self._id, b"", self._attempt)
         call: Call[Any] = Call(calls, body + records.payload(PICKLE, data))
         call.flags = records.NAMES_ATTEMPT

@@ -11,7 +11,7 @@ from .._session.threads.engine import Engine
 
 def attach(engine: Engine) -> None:
     """Use this session until it ends. In a task, the executor reports to its worker instead."""
-    if engine.blocked is None and "metrics" in engine.ledger.services:
+    if engine.blocked is None:
         outlet = partial(_send, engine)
         engine.closing.last_calls.append(partial(reporter.close, outlet, flushes=True))
         engine.when_closed(partial(reporter.close, outlet, flushes=False))

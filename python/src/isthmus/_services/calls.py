@@ -71,17 +71,10 @@ class Calls:
 
     # Sending.
 
-    def check(self, service: str) -> None:
-        """Raise the reason why nothing new may be asked of this service."""
-        ledger = self._ledger
-        if ledger.refusal is not None:
+    def check(self) -> None:
+        """Raise the reason why the client takes no new calls."""
+        if self._ledger.refusal is not None:
             raise self.refusal()
-        if service not in ledger.services:
-            raise ServiceError(
-                f"the scheduler at {self.engine.link.channel.address} has no service {service!r}, because it "
-                "is of an earlier release: upgrade it",
-                "invalid",
-            )
 
     def refusal(self) -> BaseException:
         """Why the client takes no more calls. Each call returns a new exception with its own traceback."""

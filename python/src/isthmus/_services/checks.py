@@ -57,7 +57,7 @@ def survey_of(engine: Engine, worker: int) -> Any:
     now = time.monotonic()
     try:
         is_of_task = any(engine_of(client) is engine for client in current.task_clients)
-        calls = calls_in(engine, SERVICE, is_of_task=is_of_task)
+        calls = calls_in(engine, is_of_task=is_of_task)
         known = {key: kept for key, kept in _surveys.get(calls, {}).copy().items() if now < kept[0]}
         _surveys[calls] = known
         if worker not in known:

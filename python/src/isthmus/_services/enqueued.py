@@ -21,10 +21,10 @@ from ..errors import ServiceError
 from .handle import Handle, calls_of, check_integer
 from .job_calls import SERVICE, JobChanges, change, kept_record, outcome_of, request, unknown
 from .job_definitions import update
-from .steps import Steps, checked_timeout, run, run_async
+from .steps import Steps, checked_timeout, is_cancellation, run, run_async
 
 T = TypeVar("T")
-State: TypeAlias = Literal["scheduled", "waiting", "running", "succeeded", "failed", "cancelled"]
+State: TypeAlias = Literal["scheduled", "retryable", "waiting", "running", "succeeded", "failed", "cancelled"]
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=timezone.utc)
 #: The scheduler's `listedJobsMax` and `progressMessageBytesMax`.
@@ -38,8 +38,9 @@ class JobStatus:
 
     #: The id to pass to `Client.job`.
     id: str
-    #: "scheduled" during its delay, a snooze or a sleep; "waiting" for a retry, a step, its rate, its limit
-    #: or a slot; "running"; and finally "succeeded", "failed" or "cancelled".
+    #: "scheduled" during its delay, a snooze or a sleep; "retryable" during the backoff after a failed
+    #: attempt; "waiting" for a step, its rate, its limit or a slot; "running"; and finally "succeeded",
+    #: "failed" or "cancelled".
     state: State
     #: The name of its function.
     function: str
@@ -114,7 +115,7 @@ class JobDetails:
 
 
 def status_of(told: dict[str, Any]) -> JobStatus:
-    known = {name: told[name] for name in JobStatus.__dataclass_fields__ if name in told}
+    known = {name: told[name] for name in JobStatus.__dataclass_fields__}
     for name in ("enqueued", "due", "ended"):
         if known[name] is not None:
             known[name] = EPOCH + timedelta(microseconds=known[name])
@@ -160,8 +161,9 @@ class Job(Handle, Generic[T]):
     def result(self, timeout: float | timedelta | None = None) -> T:
         """Wait for the job to end, and return its value or raise its exception, as a future does.
 
-        Raises `TimeoutError` after `timeout` seconds, and the job goes on. Raises `ServiceError` if the
-        outcome could not be kept, and `RuntimeError` in place of the job's `SystemExit`.
+        Raises `TimeoutError` after `timeout` seconds, which says what holds up the job, and the job goes on.
+        Raises `ServiceError` if the outcome could not be kept, and `RuntimeError` in place of the job's
+        `SystemExit`.
         """
         return run(self._result(timeout))
 
@@ -176,7 +178,7 @@ class Job(Handle, Generic[T]):
             (one["attempt"], EPOCH + timedelta(microseconds=one["time"]), one["error"])
             for one in told["errors"]
         ]
-        steps = run(self._steps()) if told.get("steps") else []
+        steps = run(self._steps()) if told["steps"] else []
         return JobDetails(errors, told["stdout"], told["stderr"], told["log"], told["traceback"], steps)
 
     def arguments(self) -> tuple[tuple[Any, ...], dict[str, Any]]:
@@ -204,9 +206,7 @@ class Job(Handle, Generic[T]):
             anew: whether all steps are dropped, and run again with new ids.
             force: whether a step with `idempotent=False` may run again. Without it, that is a `ServiceError`.
         """
-        # An earlier scheduler refuses the arguments that it does not know, unless they are None.
-        rules = {"anew": anew or None, "force": force or None}
-        return self._changed(change(self._owner(), "retry", self.id, rules))
+        return self._changed(change(self._owner(), "retry", self.id, {"anew": anew, "force": force}))
 
     def run_now(self) -> bool:
         """End the wait for a delay, a retry, a snooze or a sleep. Returns False if the job has none."""
@@ -260,9 +260,10 @@ class Job(Handle, Generic[T]):
 
     def _result(self, timeout: float | timedelta | None) -> Steps[T]:
         timeout = checked_timeout(timeout)
-        call = yield from self._wait("result", timeout)
-        if call is None:
-            raise TimeoutError(f"the job {self.id} did not end within {timeout} seconds")
+        call, is_answered = yield from self._try_waiting("result", timeout, {})
+        if not is_answered:
+            cause = f": {call.error}" if is_cancellation(call) else ""
+            raise TimeoutError(f"the job {self.id} did not end within {timeout} seconds{cause}")
         status = status_of(self._found(call.result()))
         if status.state == "cancelled":
             raise CancelledError(f"the job {self.id} was cancelled")
@@ -287,7 +288,7 @@ def check_listing(state: object, limit: object) -> None:
 def listed(client: Owner, state: State | None, limit: int) -> Steps[list[JobStatus]]:
     """See `Client.jobs`."""
     check_listing(state, limit)
-    rows = yield from request(calls_of(client, SERVICE), "list", "", state=state, limit=limit)
+    rows = yield from request(calls_of(client), "list", "", state=state, limit=limit)
     return [status_of(row) for row in rows]
 
 
@@ -316,6 +317,6 @@ def _report(done: int, total: int | None, message: object) -> Steps[bool]:
     task = get_task()
     if task is None:
         return False
-    calls = calls_of(current.current(), SERVICE)
+    calls = calls_of(current.current())
     told = {"attempt": task.attempt, "done": done, "total": total, "message": message}
     return bool((yield from request(calls, "progress", task.task_id, **told)))

@@ -17,7 +17,7 @@ from .._values.pickling.packing import with_context
 from . import jobs
 from .enqueued import EPOCH, Job
 from .handle import calls_of, check_integer, check_name, microseconds
-from .job_calls import SERVICE, request
+from .job_calls import request
 from .job_definitions import checked_options, definition_of, warn_once, withheld_parameters
 from .steps import Steps
 
@@ -76,8 +76,7 @@ def key_rules(key: object, keep_key: object, replace: object) -> dict[str, objec
     if replace and keep_key is not None:
         raise TypeError("enqueue() takes keep_key or replace, not both")
     kept = None if keep_key is None else microseconds("keep_key", keep_key)
-    # An earlier scheduler refuses the arguments that it does not know, unless they are None.
-    return {"key": key, "key_hold_us": kept, "replace": replace or None}
+    return {"key": key, "key_hold_us": kept, "replace": replace}
 
 
 def rules_of(delay: object, at: object, rate: object, limit: object, keep: object) -> dict[str, object]:
@@ -116,7 +115,7 @@ def enqueue(
     task_options: dict[str, Any],
 ) -> Steps[Job[Any]]:
     """See `Client.enqueue`."""
-    calls = calls_of(client, SERVICE)
+    calls = calls_of(client)
     options = checked_options(function, task_options)
     about, payloads = jobs.describe(calls.engine, "enqueue", function, task_options, call, with_code=False)
     jobs.warn_of_initializer(client, "enqueue", about)

@@ -16,7 +16,7 @@ SERVICE: Final = "executors"
 
 def restart(client: Owner) -> Steps[RestartReport]:
     """See `Client.restart_all_executors`."""
-    calls = calls_of(client, SERVICE)
+    calls = calls_of(client)
     call: Call[Any] = Call(calls, call_body(SERVICE, "restart", "all", b""))
     yield from ask(calls, call)
     return RestartReport(*(call.result()[name] for name in RestartReport._fields))

@@ -24,18 +24,16 @@ C = TypeVar("C", bound=Call[Any])
 usual_body: Final = lru_cache(limits.CALL_BODIES_KEPT_MAX)(records.call_body)
 
 
-def calls_of(client: Owner, service: str) -> Calls:
-    """The table of a client's calls. Raises the reason if it cannot call this service."""
+def calls_of(client: Owner) -> Calls:
+    """The table of a client's calls. Raises the reason if it takes no new ones."""
     engine = engine_of(client)
-    return calls_in(
-        engine, service, is_of_task=engine.ledger.calls is None and client in current.task_clients
-    )
+    return calls_in(engine, is_of_task=engine.ledger.calls is None and client in current.task_clients)
 
 
-def calls_in(engine: Engine, service: str, *, is_of_task: bool) -> Calls:
+def calls_in(engine: Engine, *, is_of_task: bool) -> Calls:
     """Like `calls_of`. `is_of_task` counts only if the table is new."""
     calls = table_of_calls(engine, is_of_task=is_of_task)
-    calls.check(service)
+    calls.check()
     return calls
 
 
@@ -113,7 +111,7 @@ class Handle:
         return ()
 
     def _calls(self) -> Calls:
-        return calls_of(self._owner(), self._service)
+        return calls_of(self._owner())
 
     def _owner(self) -> Owner:
         return self._client or current.current()
@@ -145,10 +143,17 @@ class Handle:
 
     def _wait(self, verb: str, timeout: float | None, **arguments: object) -> Steps[Call[Any] | None]:
         """Make a call that waits, and acquires nothing. None means that the time was up."""
+        call, is_answered = yield from self._try_waiting(verb, timeout, arguments)
+        return call if is_answered else None
+
+    def _try_waiting(
+        self, verb: str, timeout: float | None, arguments: Mapping[str, object]
+    ) -> Steps[tuple[Call[Any], bool]]:
+        """Like `_wait`, and returns the call also if the time was up: its error may then name the cause."""
         calls = self._calls()
         call: Call[Any] = self._own(calls, Call(calls, b""), verb, packed(arguments), acquires=False)
         try:
-            return call if (yield from ask(calls, call, timeout, lends=True)) else None
+            return call, (yield from ask(calls, call, timeout, lends=True))
         except BaseException:
             calls.give_up(call)
             raise

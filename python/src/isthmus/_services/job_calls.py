@@ -17,8 +17,6 @@ from .handle import calls_of, packed
 from .steps import Steps, ask
 
 SERVICE: Final = "jobs"
-#: In the place of an id, it stands for all jobs that pass the filter.
-_MANY: Final = "*"
 
 
 @dataclass(frozen=True)
@@ -91,14 +89,11 @@ def change(
 
     `define` sends the definition that `update` names.
     """
-    if job_id == _MANY:
-        raise unknown(job_id)
-    name = _MANY if job_id is None else job_id
-    calls, changed, skipped = calls_of(client, SERVICE), 0, Counter[str]()
-    # It tells a selection without a filter from the id "*" of an earlier client.
-    place = {"after": 0} if job_id is None else {}
+    name = "all" if job_id is None else job_id
+    calls, changed, skipped = calls_of(client), 0, Counter[str]()
+    place: dict[str, int] = {}
     while True:
-        step = yield from request(calls, verb, name, **arguments, **place)
+        step = yield from request(calls, verb, name, many=job_id is None, **arguments, **place)
         if step is None:
             raise unknown(name)
         if step is False and define is not None:

@@ -26,7 +26,7 @@ from ..options import SwiftFunction, TaskOptions
 from . import jobs, limits
 from .calls import Calls
 from .handle import calls_of, packed
-from .job_calls import SERVICE, JobChanges, change, request
+from .job_calls import JobChanges, change, request
 from .steps import Steps
 
 #: The name of a definition has a digest, the module, and at most 255 bytes.
@@ -38,7 +38,7 @@ def update(
     client: Owner, function: Callable[..., Any], job_id: str | None, selection: Mapping[str, object]
 ) -> Steps[JobChanges]:
     """See `JobSelection.update`."""
-    calls, options = calls_of(client, SERVICE), checked_options(function, {})
+    calls, options = calls_of(client), checked_options(function, {})
     about, definition = jobs.describe(calls.engine, "update", function, {}, with_code=False)
     # A command may be a driver, which needs the code too.
     code, define = definition_of(calls, function, about, definition, options)

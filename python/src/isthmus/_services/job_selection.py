@@ -14,7 +14,7 @@ from .._tasks.owner import Owner
 from . import job_definitions, jobs
 from .enqueued import EPOCH, JobStatus, check_listing, status_of
 from .handle import calls_of, check_name, microseconds
-from .job_calls import SERVICE, JobChanges, change, request
+from .job_calls import JobChanges, change, request
 from .steps import run
 
 _PAGE = 1_000
@@ -80,7 +80,7 @@ class JobSelection:
             after: the last job of the page before.
         """
         check_listing(None, limit)
-        calls, before = calls_of(self._client, SERVICE), None if after is None else after.number
+        calls, before = calls_of(self._client), None if after is None else after.number
         found: builtins.list[JobStatus] = []
         while True:
             page = run(
@@ -97,7 +97,7 @@ class JobSelection:
         have begun are skipped, unless `force` is true. So are jobs that would run such a step again. For
         steps and `anew`, see `Job.retry`.
         """
-        rules = {"force": force, "anew": anew or None}
+        rules = {"force": force, "anew": anew}
         return run(change(self._client, "retry", None, {**self._filter, **rules}))
 
     def run_now(self) -> JobChanges:
@@ -135,7 +135,7 @@ class JobSelection:
         return changes
 
     def _warn_of_step(self, name: str) -> None:
-        calls = calls_of(self._client, SERVICE)
+        calls = calls_of(self._client)
         for job in self.list(_SEARCHED_JOBS):
             # The job may have been dropped meanwhile.
             page = run(request(calls, "steps", job.id, after=0)) or {"steps": []}
@@ -158,7 +158,7 @@ class JobSelection:
     def _of_function(self, verb: str) -> bool:
         if self._filter.keys() != {"function"}:
             raise ValueError(f"{verb}() concerns all jobs of a function: select by the function alone")
-        return bool(run(request(calls_of(self._client, SERVICE), verb, self._filter["function"])))
+        return bool(run(request(calls_of(self._client), verb, self._filter["function"])))
 
     list_async = awaitable(list)  # noqa: A003 - it means the method
     retry_async = awaitable(retry)

@@ -28,7 +28,7 @@ from .._values.pickling.diagnosis import not_serializable, wrapped
 from .._values.pickling.packing import Packed, definition_by_name, neutral_arguments, pack
 from ..errors import LimitExceeded
 from ..options import CONCURRENCY_MAX, SwiftFunction, TaskOptions
-from . import executors, limits
+from . import limits
 
 _warned_of_initializer: Final[weakref.WeakSet[Engine]] = weakref.WeakSet()
 _DEFAULTS: Final = TaskOptions()
@@ -128,9 +128,6 @@ def _kept_code(engine: Engine, options: TaskOptions, room: int) -> tuple[bytes, 
     """The client's code for a job, and what it cannot keep. That is no error: workers may have the code."""
     shipped = shipment.of_engine[engine]
     code, loss = shipped.for_job(with_files=True), ""
-    # The release that has this service is the first whose jobs keep code.
-    if code and executors.SERVICE not in engine.ledger.services:
-        return b"", "this client's files and env, which the scheduler cannot keep: upgrade it"
     too_large = f"a definition keeps at most {limits.MESSAGE_BYTES_MAX >> 20} MiB"
     if shipped.has_code and (options.has_engine or len(code) > room):
         why = "other engines get no files" if options.has_engine else too_large

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from .._protocol.service_records import call_body
@@ -68,13 +68,11 @@ class Listing(NamedTuple):
 
     nodes: list[NodeInfo]
     expects_more: bool
-    #: Whether each worker has the label `isthmus.worker.SESSION=yes`.
-    has_session_labels: bool
 
 
 def listing(client: Owner) -> Steps[Listing]:
     """See `Client.nodes`."""
-    return (yield from listing_by(calls_of(client, SERVICE)))
+    return (yield from listing_by(calls_of(client)))
 
 
 def listing_by(calls: Calls) -> Steps[Listing]:
@@ -82,6 +80,5 @@ def listing_by(calls: Calls) -> Steps[Listing]:
     call: Call[Any] = Call(calls, call_body(SERVICE, "list", "all", b""))
     yield from ask(calls, call)
     answer = call.result()
-    # Keys that a later scheduler has added are ignored.
-    nodes = [NodeInfo(*(row[field.name] for field in fields(NodeInfo))) for row in answer["nodes"]]
-    return Listing(nodes, answer["expects_more"], answer.get("session_labels", False))
+    nodes = [NodeInfo(**row) for row in answer["nodes"]]
+    return Listing(nodes, answer["expects_more"])

@@ -12,6 +12,7 @@ from .._protocol.service_records import call_body
 from .._session.threads.engine import Engine
 from .call import Call
 from .calls import Calls
+from .handle import table_of_calls
 
 SERVICE: Final = "packages"
 
@@ -19,13 +20,8 @@ _logger: Final = logging.getLogger("isthmus.packages")
 
 
 def follow(engine: Engine) -> None:
-    """Show it until the session ends. An older scheduler passes nothing on."""
-    ledger = engine.ledger
-    if SERVICE in ledger.services:
-        with ledger.outbox_lock:
-            calls = ledger.calls = ledger.calls or Calls(engine, is_of_task=False)
-        assert isinstance(calls, Calls)
-        _ask(calls, set())
+    """Show it until the session ends."""
+    _ask(table_of_calls(engine, is_of_task=False), set())
 
 
 def _ask(calls: Calls, notes: set[str]) -> None:

@@ -76,7 +76,7 @@ def _status(told: dict[str, Any]) -> ScheduleStatus:
     return ScheduleStatus(
         **{name: told[name] for name in same.split()},
         every=None if told["every_us"] is None else told["every_us"] / 1e6,
-        paused=told.get("paused", False),
+        paused=told["paused"],
         next=_time(told["next"]),
         last=None if told["last"] is None else _time(told["last"]),
     )
@@ -165,7 +165,7 @@ def define(
 
 def listed(client: Owner) -> list[ScheduleStatus]:
     """See `Client.schedules`."""
-    calls = calls_of(client, _SERVICE)
+    calls = calls_of(client)
     call: Call[Any] = Call(calls, records.call_body(_SERVICE, "list", ""))
     run(ask(calls, call))
     return [_status(told) for told in call.result()]

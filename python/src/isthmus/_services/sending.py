@@ -140,7 +140,7 @@ class Sender(Handle):
                 return used <= limits.WINDOW_RESUME_SHARE or ledger.refusal is not None
 
             wait_for_confirmation(calls.engine, Condition(is_over), None)
-            calls.check(self._service)
+            calls.check()
         return route
 
     def _too_large(self, size: int) -> MessageTooLarge:

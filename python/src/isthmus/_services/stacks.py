@@ -23,7 +23,7 @@ def stack(engine: Engine, task_id: str, is_async: bool) -> Any:
 
 def _steps(engine: Engine, task_id: str) -> Steps[str]:
     is_of_task = any(one.is_open and engine_of(one) is engine for one in current.task_clients)
-    calls = calls_in(engine, SERVICE, is_of_task=is_of_task)
+    calls = calls_in(engine, is_of_task=is_of_task)
     # The call cannot overtake the task's submit record, because both pass through one outbox.
     call: Call[str] = Call(calls, call_body(SERVICE, "stack", task_id, b""))
     try:

@@ -22,7 +22,7 @@ from ._settings import queue_name
 
 def _rows(client: Client, service: str, prefix: str) -> dict[str, dict[str, Any]]:
     """The objects whose names have this prefix, by the rest of their names."""
-    calls = calls_of(client, service)
+    calls = calls_of(client)
     call: Call[Any] = Call(calls, call_body(service, "list", "", b""))
     run(ask(calls, call))
     rows = call.result()

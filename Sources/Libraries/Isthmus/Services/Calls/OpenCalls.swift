@@ -38,8 +38,6 @@ struct OpenCall: Sendable {
 
 /// The part of a session's state that is about services.
 struct OpenCalls: ~Copyable {
-    /// The services that the welcome has named.
-    var services: Set<String> = []
     fileprivate var last: UInt64 = 0
     fileprivate var answered: UInt64 = 0
     fileprivate var open: [UInt64: OpenCall] = [:]
@@ -66,12 +64,6 @@ extension ClientSession {
             if case .over(let error) = state.phase { throw error }
             // A client that closes still gives back what it holds.
             if state.closeRequested, unnumbered.kind != .change { throw IsthmusError.closed }
-            guard state.calls.services.contains(unnumbered.call.service) else {
-                throw ServiceError(
-                    .unsupported,
-                    "the scheduler has no \(unnumbered.call.service), because it is older than this client: "
-                        + "upgrade it")
-            }
             var open = unnumbered
             state.calls.last += 1
             (open.call.request, open.call.answered) = (state.calls.last, state.calls.answered)

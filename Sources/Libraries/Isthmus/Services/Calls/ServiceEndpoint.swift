@@ -98,10 +98,12 @@ struct ServiceEndpoint: Sendable {
 
     /// Calls a verb that may wait. Returns nil if the time has passed; zero only tries.
     ///
-    /// - Parameter giveBack: for a verb that acquires something: gives it up if the caller has gone.
+    /// - Parameters:
+    ///   - giveBack: for a verb that acquires something: gives it up if the caller has gone.
+    ///   - noteCause: after a timeout, gets the service's words for what has held up the call.
     func wait(
         _ verb: String, _ arguments: ServiceArguments, timeout: Duration?,
-        giveBack: (@Sendable (ServiceReply) -> Void)? = nil
+        giveBack: (@Sendable (ServiceReply) -> Void)? = nil, noteCause: (String) -> Void = { _ in }
     ) async throws -> ServiceReply? {
         try Task.checkCancellation()
         let reply = Promise<ServiceReply>()
@@ -113,7 +115,9 @@ struct ServiceEndpoint: Sendable {
         session.cancelCall(request)
         await reply.wait(within: Limits.cancellationTimeout)
         switch Task.isCancelled ? nil : reply.result {
-        case .failure(let error as ServiceError) where error.code == .cancelled: return nil
+        case .failure(let error as ServiceError) where error.code == .cancelled:
+            noteCause(error.message)
+            return nil
         case let result?: return try result.get()
         case nil:
             reply.whenDone { if case .success(let late) = $0 { giveBack?(late) } }

@@ -152,13 +152,12 @@ public struct ScheduleStatus: Sendable, Hashable, Decodable {
     public let lastTask: String?
     /// Why its last failed task has failed.
     public let lastError: String?
-    private let paused: Bool?
+    /// Whether its ticks are skipped until it is resumed.
+    public let isPaused: Bool
     private let everyMicroseconds: Int64?
     private let nextMicroseconds: Int64
     private let lastMicroseconds: Int64?
 
-    /// Whether its ticks are skipped until it is resumed.
-    public var isPaused: Bool { paused == true }
     /// Its interval; nil if it has a cron expression.
     public var every: Duration? { everyMicroseconds.map { .microseconds($0) } }
     /// The next tick.
@@ -167,7 +166,8 @@ public struct ScheduleStatus: Sendable, Hashable, Decodable {
     public var last: Date? { lastMicroseconds.map { Date(microseconds: $0) } }
 
     private enum CodingKeys: String, CodingKey {
-        case name, cron, missed, overlap, function, running, runs, failures, skipped, paused
+        case name, cron, missed, overlap, function, running, runs, failures, skipped
+        case isPaused = "paused"
         case timeZone = "timezone"
         case lastTask = "last_task"
         case lastError = "last_error"

@@ -137,13 +137,17 @@ public struct ClusterJob: Sendable {
 
     /// Suspends until it has ended, and returns its value. The job goes on if the caller stops waiting.
     ///
-    /// - Parameter timeout: after so long, it throws `ServiceError` with the code `timedOut`; nil: no limit.
+    /// - Parameter timeout: after so long, it throws `ServiceError` with the code `timedOut`, which says what
+    ///   holds up the job; nil: no limit.
     /// - Throws: what `RemoteTask.value` throws, and `ServiceError` if the outcome could not be kept.
     public func result<Value: Decodable & Sendable>(
         as type: Value.Type = Value.self, timeout: Duration? = nil
     ) async throws -> Value {
-        guard let reply = try await endpoint.wait("result", [:], timeout: timeout) else {
-            throw ServiceError(.timedOut, "the job \(id) did not end within \(timeout ?? .zero)")
+        var cause = ""
+        let answer = try await endpoint.wait(
+            "result", [:], timeout: timeout, noteCause: { cause = ": \($0)" })
+        guard let reply = answer else {
+            throw ServiceError(.timedOut, "the job \(id) did not end within \(timeout ?? .zero)\(cause)")
         }
         let status: JobStatus = try found(reply).decoded()
         if status.state == .succeeded, Value.self == NoValue.self, let nothing = NoValue() as? Value {
@@ -203,7 +207,9 @@ public struct JobStatus: Sendable, Hashable, Decodable {
     public enum State: String, Sendable, Decodable {
         /// Its delay or a snooze has not ended.
         case scheduled
-        /// It waits for a retry, its rate, its limit, a worker or a slot.
+        /// An attempt has failed, and the backoff before the next one has not ended.
+        case retryable
+        /// It waits for a step, its rate, its limit, a worker or a slot.
         case waiting
         /// An attempt is running.
         case running
@@ -233,15 +239,14 @@ public struct JobStatus: Sendable, Hashable, Decodable {
     public let error: String?
     /// The name of its limit.
     public let limit: String?
-    private let snoozeCount: Int?
-    /// Its place in listings; nil from a scheduler that has no pages.
-    let number: Int64?
+    /// How often it has snoozed.
+    public let snoozes: Int
+    /// Its place in listings.
+    let number: Int64
     private let enqueuedMicroseconds: Int64
     private let dueMicroseconds: Int64
     private let endedMicroseconds: Int64?
 
-    /// How often it has snoozed.
-    public var snoozes: Int { snoozeCount ?? 0 }
     /// When the cluster got it.
     public var enqueued: Date { Date(microseconds: enqueuedMicroseconds) }
     /// The earliest time of its next attempt.
@@ -250,8 +255,7 @@ public struct JobStatus: Sendable, Hashable, Decodable {
     public var ended: Date? { endedMicroseconds.map { Date(microseconds: $0) } }
 
     private enum CodingKeys: String, CodingKey {
-        case id, state, function, key, task, attempt, done, total, message, error, limit, number
-        case snoozeCount = "snoozes"
+        case id, state, function, key, task, attempt, done, total, message, error, limit, snoozes, number
         case enqueuedMicroseconds = "enqueued"
         case dueMicroseconds = "due"
         case endedMicroseconds = "ended"

@@ -51,7 +51,7 @@ extension ClusterJob {
     ///   - anew: whether to drop all its steps, so that they run again, with new ids.
     ///   - force: whether a step that is not idempotent, and has begun, may run again.
     @discardableResult public func retry(anew: Bool = false, force: Bool = false) async throws -> Bool {
-        try changed(await alone.change("retry", JobSelection.retry(anew: anew, force: force)))
+        try changed(await alone.change("retry", ["force": .bool(force), "anew": .bool(anew)]))
     }
 
     /// Makes a job due that waits for a delay, a retry or the end of a snooze. Returns false for any other

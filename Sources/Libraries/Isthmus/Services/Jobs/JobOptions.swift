@@ -40,8 +40,7 @@ public struct JobOptions: Sendable {
         self.keep = keep
     }
 
-    /// Those of the verb `enqueue`. What is not set is left out, because an earlier scheduler would refuse
-    /// it.
+    /// Those of the verb `enqueue`.
     func arguments() throws(ServiceError) -> ServiceArguments {
         guard key != nil || keepKey == nil && !replaces else {
             throw ServiceError(.invalid, "keepKey and replaces are rules for a key: give the job one")

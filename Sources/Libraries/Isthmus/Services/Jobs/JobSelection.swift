@@ -60,9 +60,6 @@ public struct JobSelection: Sendable {
     /// The id of the only job; nil for all that pass the filter.
     var id: String?
 
-    /// In the place of an id, it stands for all jobs that pass the filter.
-    private static var many: String { "*" }
-
     /// A page of the jobs, the latest first.
     ///
     /// - Parameters:
@@ -70,7 +67,7 @@ public struct JobSelection: Sendable {
     ///   - last: the last job of the page before.
     public func list(limit: Int = 100, after last: JobStatus? = nil) async throws -> [JobStatus] {
         var (found, arguments) = ([JobStatus](), filter)
-        arguments["before"] = last?.number.map { .int($0) }
+        arguments["before"] = last.map { .int($0.number) }
         while true {
             arguments["limit"] = NeutralValue(limit - found.count)
             let page: Page = try await ServiceEndpoint(client, "jobs", nil).call("list_page", arguments)
@@ -88,12 +85,7 @@ public struct JobSelection: Sendable {
     ///   - anew: whether to drop their steps. Otherwise each job goes on at its failed step.
     ///   - force: whether to retry jobs and steps too that are not idempotent, and have begun.
     @discardableResult public func retry(anew: Bool = false, force: Bool = false) async throws -> JobChanges {
-        try await change("retry", Self.retry(anew: anew, force: force))
-    }
-
-    /// A scheduler before 0.5.0 refuses `anew`.
-    static func retry(anew: Bool, force: Bool) -> ServiceArguments {
-        ["force": .bool(force), "anew": anew ? .bool(true) : nil]
+        try await change("retry", ["force": .bool(force), "anew": .bool(anew)])
     }
 
     /// Makes the jobs due that wait for a delay, a retry or the end of a snooze. They still wait for their
@@ -135,12 +127,10 @@ public struct JobSelection: Sendable {
     func change(_ verb: String, _ own: ServiceArguments = [:], defining definition: SharedDefinition? = nil)
         async throws -> JobChanges
     {
-        if id == Self.many { throw ServiceError.unknownJob(Self.many) }
-        let name = id ?? Self.many
+        let name = id ?? "all"
         let endpoint = try client.job(name).endpoint
         var (changes, arguments) = (JobChanges(), filter.merging(own) { $1 })
-        // It tells a selection without a filter from the id "*" of an earlier client.
-        if id == nil { arguments["after"] = .int(0) }
+        arguments["many"] = .bool(id == nil)
         while true {
             let reply = try await endpoint.call(verb, arguments)
             if case .null = reply.value { throw ServiceError.unknownJob(name) }

@@ -26,13 +26,12 @@ public struct QueueStatus: Sendable, Hashable, Decodable {
     public let maxMessages: Int
     /// The bound on their size.
     public let maxBytes: Int
-    var paused: Bool?
-
     /// Whether it delivers no message until it is resumed.
-    public var isPaused: Bool { paused == true }
+    public internal(set) var isPaused = false
 
     private enum CodingKeys: String, CodingKey {
-        case name, ready, delayed, held, dead, bytes, consumers, trouble, paused
+        case name, ready, delayed, held, dead, bytes, consumers, trouble
+        case isPaused = "paused"
         case waitingPuts = "waiting_puts"
         case servedBy = "served_by"
         case maxDeliveries = "max_deliveries"

@@ -5,7 +5,7 @@ import { badge, card, empty, facts, link, notice, table, withNote } from "../par
 import { query } from "../route.js";
 import { output, STREAMS } from "./task.js";
 
-const TONES = { running: "info", succeeded: "good", failed: "bad" };
+const TONES = { retryable: "warn", running: "info", succeeded: "good", failed: "bad" };
 
 export const stateBadge = ({ state }) => badge(state, TONES[state]);
 
@@ -21,16 +21,16 @@ export const phrase = (change, object) => CHANGES[change][0].replace(/^\w+/, (ve
 export const NOT_IDEMPOTENT = "may have done its work before it ended, and a retry would do it again";
 
 /** Whether it is delayed, snoozed or in backoff. */
-const isEarly = ({ state, due_us }, now) => state === "scheduled" || state === "waiting" && due_us > now;
+const isEarly = ({ state }) => state === "scheduled" || state === "retryable";
 
 /** @param {number} now the scheduler's time */
 export function due(job, now) {
-    if (!isEarly(job, now)) return moment(job.due_us);
+    if (!isEarly(job)) return moment(job.due_us);
     const seconds = Math.max(1, Math.ceil((job.due_us - now) / 1e6));
     return withNote(moment(job.due_us), `in ${duration(seconds * 1e6)}`);
 }
 
-export function changeButtons(job, now) {
+export function changeButtons(job) {
     function button(change) {
         const [label, effect] = CHANGES[change];
         const params = { do: change, id: job.id };
@@ -51,7 +51,7 @@ export function changeButtons(job, now) {
     return h(
         ".tools",
         ["failed", "cancelled"].includes(job.state) && button("retry"),
-        isEarly(job, now) && button("run_now"),
+        isEarly(job) && button("run_now"),
         button(job.ended_us ? "delete" : "cancel"),
     );
 }
@@ -64,7 +64,7 @@ function stepsCard({ job, steps, next_page }, now) {
         ["State", stateBadge],
         ["Attempts", (step) => step.sleep ? "" : count(step.attempt), "number"],
         ["Started", (step) => moment(step.enqueued_us), "number"],
-        ["Took", (step) => isEarly(step, now) ? due(step, now) : took(step), "number"],
+        ["Took", (step) => isEarly(step) ? due(step, now) : took(step), "number"],
         ["Error", (step) => h(".clamped", step.error), "wide"],
     ];
     const later = next_page && link("job", { id: job.id, after: next_page }, "Later steps");
@@ -107,6 +107,6 @@ export default {
     title: "Job",
     parent: "jobs",
     views: ({ id, after }) => ({ shown: query("job", { id, after }) }),
-    tools: (_, { shown, overview }) => shown && changeButtons(shown.job, overview?.now_us),
+    tools: (_, { shown }) => shown && changeButtons(shown.job),
     render,
 };

@@ -8,6 +8,7 @@ import { changeButtons, CHANGES, due, NOT_IDEMPOTENT, phrase, stateBadge } from 
 
 const STATES = {
     scheduled: "Scheduled",
+    retryable: "Retryable",
     waiting: "Waiting",
     running: "Running",
     succeeded: "Succeeded",
@@ -17,7 +18,8 @@ const STATES = {
 /** What can be done to all jobs in a state. The running ones are soon others than those that were shown. */
 const BULK_CHANGES = {
     scheduled: ["run_now", "cancel"],
-    waiting: ["run_now", "cancel"],
+    retryable: ["run_now", "cancel"],
+    waiting: ["cancel"],
     succeeded: ["delete"],
     failed: ["retry", "delete"],
     cancelled: ["retry", "delete"],
@@ -130,7 +132,7 @@ function jobsCard({ jobs, next_page }, total, now, params) {
         ["State", (job) => withNote(stateBadge(job), job.attempt > 0 && `attempt ${count(job.attempt)}`)],
         jobs.some((job) => job.error) && ["Error", error, "wide"],
         ["Due or ended", (job) => job.ended_us ? moment(job.ended_us) : due(job, now), "number"],
-        ["", (job) => changeButtons(job, now), "number"],
+        ["", (job) => changeButtons(job), "number"],
     ];
     const chosen = { ...narrowing(params), state: params.state };
     const tools = h(
@@ -176,6 +178,7 @@ export default {
             failed: STATES.failed,
             running: STATES.running,
             waiting: STATES.waiting,
+            retryable: STATES.retryable,
             scheduled: STATES.scheduled,
         }),
     ],

@@ -18,10 +18,10 @@ const [ENDED, TASKS, SLOTS, BUSY, RUN, WAIT, MEMORY] = [
     "isthmus_scheduler_resident_bytes",
 ];
 
-function jobsTile({ scheduled, waiting, running, failed }) {
+function jobsTile({ scheduled, retryable, waiting, running, failed }) {
     return {
         label: "Unfinished jobs",
-        value: count(scheduled + waiting + running),
+        value: count(scheduled + retryable + waiting + running),
         note: h("span", { class: failed > 0 && "bad" }, `${count(failed)} failed`),
         to: href("jobs", { state: failed > 0 ? "failed" : "" }),
     };

@@ -17,7 +17,6 @@ import cloudpickle
 from isthmus_bridge.base import installed
 
 from ... import __version__
-from ..._services import checks
 from ..._services.handle import calls_in
 from ..._transport.addresses import check_address
 from ..._transport.keys import Keys
@@ -92,11 +91,7 @@ def _examine(address: str, keys: str | None, seconds: float) -> Iterator[Finding
         return
     try:
         yield Finding("ok", "keys", f"the scheduler at {engine.link.channel.address} accepts this client")
-        if checks.SERVICE not in engine.ledger.services:
-            text = "the scheduler is of an earlier release, so the cluster cannot be examined"
-            yield Finding("problem", "versions", text, "upgrade the scheduler and the workers.")
-            return
-        calls = calls_in(engine, checks.SERVICE, is_of_task=False)
+        calls = calls_in(engine, is_of_task=False)
         scheduler, workers = gather(calls, seconds)
         here = _here()
         yield from judging.versions(here, scheduler, workers)

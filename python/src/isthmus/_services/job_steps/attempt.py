@@ -72,7 +72,7 @@ def running(what: str) -> JobAttempt:
             if attempt not in _running:
                 # The job may have entered a client of another cluster.
                 client = next(own for make in current.client_of_task if (own := make()) is not None)
-                _running[attempt] = JobAttempt(attempt, calls_of(client, SERVICE))
+                _running[attempt] = JobAttempt(attempt, calls_of(client))
                 task_end.add(attempt, _running[attempt].end)
             found = _running[attempt]
     return found

@@ -141,9 +141,7 @@ class Search:
         awaited: str = HERE,
     ) -> None:
         self._view, self._workers = view, workers
-        #: Whether a worker is of a release that does not know the question.
-        self.has_older = False
-        #: Why other workers could not answer.
+        #: Why workers could not answer.
         self.failures: dict[str, BaseException] = {}
         self._all_but = all_but
         own = {name: _seen_here(name, all_but) for name in names}
@@ -186,11 +184,9 @@ class Search:
         """Take the answers so far. Returns how long further ones are worth waiting for."""
         for session, future in done.items():
             error = future.exception()
-            self.has_older |= isinstance(error, ImportError)
-            if error and not isinstance(error, ImportError):
+            if error:
                 self.failures[session] = error
-            advice = " (is it of an older release?)" if isinstance(error, ImportError) else ""
-            failure = OSError(errno.EIO, f"it could not be asked{advice}: {error}")
+            failure = OSError(errno.EIO, f"it could not be asked: {error}")
             for place, seen in enumerate(self._seen.values()):
                 seen[session] = failure if error else future.result()[place]
         return max(map(self._patience, self._seen.values()))

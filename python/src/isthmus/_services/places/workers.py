@@ -9,7 +9,6 @@ from typing import Any, Final
 
 from ..._tasks.completion import wait
 from ..._tasks.owner import Owner
-from ...errors import ServiceError
 from ...future import Future
 from .. import nodes, steps
 from ..nodes import NodeInfo
@@ -18,7 +17,7 @@ from ..nodes import NodeInfo
 PATIENCE_SECONDS: Final = 10.0
 #: `labelsPerWorkerMax` of the scheduler, which also bounds the labels in an option.
 _LABELS_MAX: Final = 64
-#: Stands for all workers while there is none, or if an older scheduler cannot tell them apart.
+#: Stands for all workers while there is none.
 ANY: Final = ""
 
 Answers = dict[str, Future[Any]]
@@ -40,22 +39,15 @@ class Workers:
         fits: Callable[[NodeInfo], object] = bool,
     ) -> None:
         self._wanted, self._avoided = dict(affinity or ()), dict(anti_affinity or ())
-        try:
-            listing = steps.run(nodes.listing(client))
-        except ServiceError:
-            listing = nodes.Listing([], True, False)
-        able = [
-            node for node in listing.nodes if listing.has_session_labels and self._can(node) and fits(node)
-        ]
+        listing = steps.run(nodes.listing(client))
+        able = [node for node in listing.nodes if self._can(node) and fits(node)]
         able.sort(key=lambda node: (node.host, node.name, node.session))
         #: The name of the machine for each session.
         self.hosts = {node.session: node.host for node in able} or {ANY: "a worker"}
         #: Those that only `fits` has ruled out. A task that asks for less could go there.
         self.unfit = [node.session for node in listing.nodes if able and self._can(node) and not fits(node)]
         #: Whether a task may go to several workers of the cluster, whatever its labels.
-        self.are_several = (
-            listing.has_session_labels and sum(n.backend == "native" for n in listing.nodes) > 1
-        )
+        self.are_several = sum(node.backend == "native" for node in listing.nodes) > 1
         #: Whether all see what this process sees. The nodes of an embedded cluster may be on an engine.
         self.are_here = bool(getattr(client, "control", "")) and not listing.expects_more
 

@@ -31,7 +31,7 @@ from ...options import SwiftFunction, TaskOptions
 from ..handle import calls_of
 from .hanging_up import loop_begins
 from .producer import produce
-from .protocol import SERVICE, Ticket
+from .protocol import Ticket
 from .reader import News, Reader
 from .waiting import wait_blocking, wait_in_loop
 
@@ -226,7 +226,7 @@ def start(
     """Submit a task that calls `function` and sends what it yields. A pool has a `submit` of its own."""
     if not callable(function) and not find(function):
         raise TypeError(f"stream takes a generator function and its arguments, not {function!r}")
-    calls = calls_of(view, SERVICE)
+    calls = calls_of(view)
     submitter, options = session_of(view), client_and_options(view)[1]
     if isinstance(function, TaskFunction):
         options, function = function.merged_options(options), function.importable()

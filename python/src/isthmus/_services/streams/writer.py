@@ -28,7 +28,7 @@ class Writer:
 
     def __init__(self, client: TaskClient, name: str, attempt: Attempt) -> None:
         self._client = client
-        self._calls = calls_of(client, SERVICE)
+        self._calls = calls_of(client)
         self.engine = self._calls.engine
         self._name = name
         self._attempt = attempt

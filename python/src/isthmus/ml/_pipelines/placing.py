@@ -140,7 +140,7 @@ class Placer:
                     f"the step {step.name!r} depends on {shown(name)}, which does not exist: "
                     f"{errors[name].strerror}"
                 )
-        can_send = language(step.function) == "python" and not search.has_older
+        can_send = language(step.function) == "python"
         for name in dict.fromkeys([*passed, *files]):
             if name in theirs:
                 source = sources[name] if sources[name].holders else search.source(name, ANY)

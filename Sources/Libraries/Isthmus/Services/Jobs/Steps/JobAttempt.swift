@@ -48,7 +48,7 @@ final class AskedStep: Sendable {
     fileprivate func take(_ result: Result<ServiceReply, any Error>, _ endpoint: ServiceEndpoint) {
         defer { arrived.resolve(.success(())) }
         guard case .success(let reply) = result, let id = reply.value["id"]?.string,
-            ["scheduled", "waiting", "running"].contains(reply.value["state"]?.string)
+            ["scheduled", "retryable", "waiting", "running"].contains(reply.value["state"]?.string)
         else { return end.resolve(result) }
         if case .int(let left)? = reply.value["left_us"] {
             waiting.withLock { $0.left = .microseconds(left) }
