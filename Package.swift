@@ -307,7 +307,7 @@ folder(
             "Isthmus",
             [
                 "SessionTransport", "ExecutorRuntime", "Wire", "TaskModel", "ZeroMQ", "Posix", "CacheCore",
-                "CacheWire", "ChunkTransport", "MetricReports", "PoolCore", coreMetrics, logging,
+                "CacheWire", "ChunkTransport", "MetricReports", "PoolCore", "Ciphers", coreMetrics, logging,
             ]),
         ours("IsthmusRedis", ["Isthmus", "RedisStore", "TaskModel"]),
         ours("IsthmusTracing", ["Isthmus", tracing]),
@@ -315,7 +315,7 @@ folder(
         .target(
             name: "KernelLibrary", dependencies: ["GraphKernels", "CStandalone"], swiftSettings: settings,
             linkerSettings: loadableRuntimes),
-        ours("IsthmusGraph", ["Isthmus", "GraphKernels"]),
+        ours("IsthmusGraph", ["Isthmus", "GraphKernels", "Posix"]),
         ours(
             "LocalCluster",
             [
@@ -415,8 +415,8 @@ folder(
         .executableTarget(
             name: "NextRelease",
             dependencies: [
-                "SchedulerServer", "WorkerServer", "StateStore", "Wire", "TaskModel", "ZeroMQ", "Posix",
-                logging, lifecycle, signals,
+                "SchedulerServer", "StateStore", "Wire", "TaskModel", "ZeroMQ", "Posix", logging, lifecycle,
+                signals,
             ], swiftSettings: settings),
     ])
 

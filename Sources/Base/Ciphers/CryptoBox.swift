@@ -73,5 +73,13 @@ package func randomBytes(_ count: Int) -> [UInt8] {
     return bytes
 }
 
+/// BLAKE2b (RFC 7693) without a key. The digest has 16 to 64 bytes.
+package func blake2b(_ message: [UInt8], digestBytes: Int) -> [UInt8] {
+    precondition(isSodiumReady && (16...64).contains(digestBytes))
+    var digest = [UInt8](repeating: 0, count: digestBytes)
+    _ = unsafe crypto_generichash_blake2b(&digest, digestBytes, message, UInt64(message.count), nil, 0)
+    return digest
+}
+
 /// The first use lets the library choose the code for this processor.
 private let isSodiumReady = sodium_init() >= 0

@@ -8,7 +8,8 @@ package struct TypedLine {
     /// The lines that are not blank, whichever editor has saved the file: with any line ends, and in UTF-8 or
     /// UTF-16 with a byte order mark. `python/src/isthmus/_transport/keys.py` has the same rules.
     package static func all(in bytes: [UInt8]) -> [TypedLine] {
-        let lines = decode(bytes).split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        let text = String(decoding: ByteOrderMark.utf8Text(of: bytes), as: UTF8.self)
+        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         return lines.enumerated().compactMap { index, line in
             guard let first = line.firstIndex(where: { !$0.isWhitespace }),
                 let last = line.lastIndex(where: { !$0.isWhitespace })
@@ -22,19 +23,5 @@ package struct TypedLine {
         text.split(maxSplits: count - 1, whereSeparator: \.isWhitespace).map {
             String($0.drop(while: \.isWhitespace))
         }
-    }
-
-    private static func decode(_ bytes: [UInt8]) -> String {
-        if bytes.starts(with: [0xef, 0xbb, 0xbf]) {
-            return String(decoding: bytes.dropFirst(3), as: UTF8.self)
-        }
-        guard bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff]) else {
-            return String(decoding: bytes, as: UTF8.self)
-        }
-        let high = bytes[0] == 0xfe ? 0 : 1
-        let units = stride(from: 2, to: bytes.count - 1, by: 2).map {
-            UInt16(bytes[$0 + high]) << 8 | UInt16(bytes[$0 + 1 - high])
-        }
-        return String(decoding: units, as: UTF16.self)
     }
 }

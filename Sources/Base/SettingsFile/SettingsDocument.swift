@@ -48,7 +48,7 @@ struct SettingsDocument: Sendable {
     }
 
     init(_ bytes: [UInt8], name: String) throws(SettingsError) {
-        let content = bytes.dropFirst(bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0)
+        let content = ByteOrderMark.utf8Text(of: bytes)
         var lines: [String] = []
         for line in content.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
             // The parser would take a zero for the end of the file.

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Isthmus
+import Posix
 
 extension Graph where ID: LosslessStringConvertible {
     /// Reads a text file with a source, a target and perhaps a weight on each line.
@@ -10,7 +11,7 @@ extension Graph where ID: LosslessStringConvertible {
     /// `isthmus.graph.read` knows more formats.
     ///
     /// - Parameters:
-    ///   - path: the file, in UTF-8.
+    ///   - path: the file, in UTF-8, or in UTF-16 with a byte order mark.
     ///   - directed: if false, an edge and its reverse are the same.
     ///   - header: whether the first row names the columns; nil: it does not, and must not look as if it did.
     ///   - comments: whether a line that begins with `#` or `%` is skipped.
@@ -27,7 +28,7 @@ extension Graph where ID: LosslessStringConvertible {
     /// Reads the named columns of a text file whose first row is a header. It may have any further columns.
     ///
     /// - Parameters:
-    ///   - path: the file, in UTF-8.
+    ///   - path: the file, in UTF-8, or in UTF-16 with a byte order mark.
     ///   - source: the name of the column with the sources.
     ///   - target: the name of the column with the targets.
     ///   - weight: the name of the column with the weights; nil: the graph has none.
@@ -71,7 +72,6 @@ private let (space, tab) = (UInt8(ascii: " "), UInt8(ascii: "\t"))
 private let (lineFeed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
 private let quote = UInt8(ascii: "\"")
 private let separators = Array("\t;, ".utf8)
-private let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 /// The usual names of the first two columns.
 private let columnNames: Set = ["source target", "from to", "src dst", "node1 node2", "id1 id2", "head tail"]
 /// The number of edges whose ids decide whether a header is doubtful, as in Python.
@@ -107,7 +107,7 @@ private struct EdgeListReader<ID: LosslessStringConvertible & Hashable> {
     }
 
     mutating func read(_ file: [UInt8]) throws(GraphError) {
-        var rest = file.dropFirst(file.starts(with: byteOrderMark) ? byteOrderMark.count : 0)
+        var rest = ByteOrderMark.utf8Text(of: file)[...]
         while !rest.isEmpty {
             let text = rest.prefix { $0 != lineFeed && $0 != carriageReturn }
             rest = rest[text.endIndex...]

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Posix
 import TaskModel
 
 extension Limits {
@@ -31,7 +32,7 @@ enum LocalPackages {
     static func logicalLines(of text: String) -> [String] {
         var lines = [""]
         for whole in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
-            let raw = trimmed(whole, of: "\u{FEFF}")
+            let raw = Substring(decoding: ByteOrderMark.utf8Text(of: Array(whole.utf8)), as: UTF8.self)
             let comment = raw.indices.first {
                 raw[$0] == "#" && ($0 == raw.startIndex || raw[raw.index(before: $0)].isWhitespace)
             }

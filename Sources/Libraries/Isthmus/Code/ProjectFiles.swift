@@ -174,12 +174,11 @@ struct ProjectFiles {
                 "project: with \(file), its files have more than \(Limits.projectBytesMax >> 20) MiB: "
                     + "give the output of `uv export` as packages")
         }
-        let data = try Self.content(of: file)
         // PowerShell saves the output of `pip freeze` in UTF-16.
-        let isWide = data.starts(with: [0xFF, 0xFE]) || data.starts(with: [0xFE, 0xFF])
-        let decoded = isWide ? String(data: data, encoding: .utf16) : String(validating: data, as: UTF8.self)
-        guard let decoded else { throw .invalidOptions("project: \(file) is not in UTF-8: save it so") }
-        var text = String(decoded.trimmingPrefix("\u{FEFF}"))
+        let bytes = ByteOrderMark.utf8Text(of: Array(try Self.content(of: file)))
+        guard var text = String(validating: bytes, as: UTF8.self) else {
+            throw .invalidOptions("project: \(file) is not in UTF-8: save it so")
+        }
         if text.utf8.contains(UInt8(ascii: "\r")) { text.replace("\r\n", with: "\n") }
         texts[name] = text
         return text

@@ -55,8 +55,8 @@ package struct GossipKey: Equatable, Sendable {
     private func append(to file: FolderFile) throws(PosixError) {
         let content = try file.read(try file.size(), at: 0)
         var added = Array(((content.last == UInt8(ascii: "\n") ? "" : "\n") + line).utf8)
-        if content.starts(with: [0xff, 0xfe]) { added = added.flatMap { [$0, 0] } }
-        if content.starts(with: [0xfe, 0xff]) { added = added.flatMap { [0, $0] } }
+        if ByteOrderMark(of: content) == .utf16LittleEndian { added = added.flatMap { [$0, 0] } }
+        if ByteOrderMark(of: content) == .utf16BigEndian { added = added.flatMap { [0, $0] } }
         try file.write(added, at: content.count)
         try file.sync()
     }

@@ -103,6 +103,15 @@ import Testing
             try Self.read(text, as: Int.self).edges().map { [$0.source, $0.target] } == [[1, 2], [2, 3]])
     }
 
+    @Test(arguments: [String.Encoding.utf16LittleEndian, .utf16BigEndian])
+    func `An edge list in UTF-16 is read by its byte order mark`(encoding: String.Encoding) throws {
+        let file = URL.temporaryDirectory.appending(path: UUID().uuidString)
+        try #require("\u{FEFF}é,😀\r\n".data(using: encoding)).write(to: file)
+        let graph = try Graph<String>(edgeList: file.path, header: false)
+        try FileManager.default.removeItem(at: file)
+        #expect(graph.edges().map { [$0.source, $0.target] } == [["é", "😀"]])
+    }
+
     @Test func `An edge list is refused rather than misread`() throws {
         #expect(Self.refusal { try Self.read("7 1\n007 1", as: Int.self) }.contains("line 2: 007 is not"))
         #expect(
