@@ -30,19 +30,7 @@ def run(*command: str | Path, status: int = 0) -> str:
 
 @pytest.mark.parametrize("module", ["shop.py", "awkward.py", "zoo", "ordering.py"])
 def test_the_committed_files_are_up_to_date(module: str) -> None:
-    """The first two are as release 7e748c0a wrote them, and must stay so."""
     run(*GENERATOR, MODULES / module, "-o", GENERATED / f"{Path(module).stem.title()}.swift", "--check")
-
-
-def test_a_file_keeps_its_format_until_another_is_asked_for() -> None:
-    file, command = Path("Tiny.swift"), (*GENERATOR, "tiny", "-o", "Tiny.swift")
-    first = run(*GENERATOR, "tiny", "--format", "1")
-    file.write_text("\ufeff\n" + first.replace("double", "triple"), newline="\r\n")
-    assert "--format 2" in run(*command)
-    assert file.read_text() == first
-    run(*command, "--format", "2")
-    run(*command, "--check")
-    assert "// Format 2." in file.read_text()
 
 
 def test_a_package_is_read_as_a_type_checker_reads_it() -> None:
@@ -117,7 +105,6 @@ def test_the_verb_writes_and_checks() -> None:
     run(*verb, "--check", "tiny")
     run(*verb, "--check", "--check", "tiny")
     assert "struct Small: Sendable" in Path("Small.swift").read_text()
-    run(*verb, "--check", "--format", "1", "tiny", status=1)
     assert "either" in run(*verb, status=2)
     assert "twice" in run(*verb, "tiny", "-o", "Other.swift", status=2)
 
@@ -176,7 +163,6 @@ def test_handles_are_listed_for_a_file_in_a_package() -> None:
         ("tiny -o .", 1, "not a file"),
         ("tiny --check", 2, "give -o"),
         ("tiny --name String", 2, "no name of a Swift type"),
-        ("tiny --format 3", 2, "invalid choice"),
         ("--swift absent", 1, "absent"),
     ],
 )

@@ -79,33 +79,18 @@ extension PythonBinding {
     /// Reads fields by their Python names.
     public struct Reader {
         private let fields: KeyedDecodingContainer<Key>
-        private let dropped: DroppedFields?
 
         /// Throws if the value has no fields.
-        public init(_ decoder: any Decoder) throws {
-            fields = try decoder.container(keyedBy: Key.self)
-            dropped = DroppedFields(decoder)
-        }
-
-        private func counted<Value>(_ read: () throws -> Value) throws -> Value {
-            dropped?.noteRead()
-            do {
-                return try read()
-            } catch {
-                dropped?.dismiss()
-                throw error
-            }
-        }
+        public init(_ decoder: any Decoder) throws { fields = try decoder.container(keyedBy: Key.self) }
 
         /// A field that must be there.
         public func value<Value: Decodable>(_ name: String) throws -> Value {
-            try counted { try fields.decode(Value.self, forKey: Key(name)) }
+            try fields.decode(Value.self, forKey: Key(name))
         }
 
         /// A field that may be absent or `None`.
         public func optional<Value: Decodable>(_ name: String) throws -> Value? {
-            if dropped != nil, !fields.contains(Key(name)) { return nil }
-            return try counted { try fields.decodeIfPresent(Value.self, forKey: Key(name)) }
+            try fields.decodeIfPresent(Value.self, forKey: Key(name))
         }
 
         /// Like `optional`, but an absent field stays absent.
@@ -121,7 +106,6 @@ extension PythonBinding {
 
         /// The fields that are not declared.
         public func others(than known: Set<String>) throws -> [String: DynamicValue] {
-            dropped?.dismiss()
             var others: [String: DynamicValue] = [:]
             for key in fields.allKeys where !known.contains(key.stringValue) {
                 others[key.stringValue] = try fields.decode(DynamicValue.self, forKey: key)

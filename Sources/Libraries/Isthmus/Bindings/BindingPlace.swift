@@ -1,4 +1,4 @@
-// Where the calls of a file of format 2 run: in an interpreter, unless the user has asked for a task or an
+// Where the calls of generated bindings run: in an interpreter, unless the user has asked for a task or an
 // actor.
 
 extension PythonBinding {

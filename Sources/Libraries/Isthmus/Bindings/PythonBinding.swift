@@ -3,24 +3,19 @@
 /// Generated files are committed and outlive a release, so this is as stable as any other public API.
 public struct PythonBinding {
     /// A Python module, and how its functions are run.
-    public struct Module: Sendable {
+    struct Module: Sendable {
         let name: String
         let client: Client
         let options: TaskOptions
         let interpreter: PythonInterpreter
 
         /// Starts nothing. The client's interpreter is used only if no options would be lost.
-        public init(
-            _ name: String, _ client: Client, _ options: TaskOptions, _ interpreter: PythonInterpreter?
-        ) {
+        init(_ name: String, _ client: Client, _ options: TaskOptions, _ interpreter: PythonInterpreter?) {
             (self.name, self.client, self.options) = (name, client, options)
             self.interpreter =
                 interpreter
                 ?? (options == TaskOptions() ? client.python : client.makeInterpreter(options: options))
         }
-
-        /// The module in the interpreter.
-        public func imported() async throws -> PythonObject { try await interpreter.import(name) }
     }
 
     /// What is done with an object in an interpreter. For an actor, each of these is a call.
@@ -57,14 +52,6 @@ public struct PythonBinding {
     public init(property: String) { self.init("__getattribute__", [.pass(property)]) }
 
     /// Runs a function as a task, and waits for its value.
-    nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
-        _ type: Value.Type, in module: Module, _ options: TaskOptions?
-    ) async throws -> Value {
-        DroppedFields.watch()
-        return try await result(type, in: module, options)
-    }
-
-    /// Only bindings of format 1 call `value` and `stream` with these labels. Those of format 2 come here.
     nonisolated(nonsending) func result<Value: Decodable & Sendable>(
         _ type: Value.Type, in module: Module, _ options: TaskOptions?
     ) async throws -> Value {
@@ -72,13 +59,6 @@ public struct PythonBinding {
     }
 
     /// Calls a method of an actor, and waits for its value.
-    nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
-        _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?
-    ) async throws -> Value {
-        DroppedFields.watch()
-        return try await result(type, in: actor, options)
-    }
-
     nonisolated(nonsending) func result<Value: Decodable & Sendable>(
         _ type: Value.Type, in actor: RemoteActor, _ options: TaskOptions?, isOneInput: Bool = false,
         listSettings: [String] = []
@@ -94,13 +74,6 @@ public struct PythonBinding {
     }
 
     /// Calls an attribute of an object, and returns the value of the result.
-    nonisolated(nonsending) public func value<Value: Decodable & Sendable>(
-        _ type: Value.Type, in object: PythonObject
-    ) async throws -> Value {
-        DroppedFields.watch()
-        return try await result(type, in: object)
-    }
-
     nonisolated(nonsending) func result<Value: Decodable & Sendable>(
         _ type: Value.Type, in object: PythonObject
     ) async throws -> Value {
@@ -108,18 +81,11 @@ public struct PythonBinding {
     }
 
     /// Calls an attribute of an object, and returns the handle of the result.
-    nonisolated(nonsending) public func object(in object: PythonObject) async throws -> PythonObject {
+    nonisolated(nonsending) func object(in object: PythonObject) async throws -> PythonObject {
         try await object.callAttribute(name, arguments: positional, keywords: keywords)
     }
 
     /// Runs a generator as a task.
-    nonisolated(nonsending) public func stream<Item>(
-        in module: Module, _ options: TaskOptions?
-    ) async throws -> RemoteStream<Item> {
-        DroppedFields.watch()
-        return try await items(in: module, options)
-    }
-
     nonisolated(nonsending) func items<Item>(
         in module: Module, _ options: TaskOptions?
     ) async throws -> RemoteStream<Item> {
@@ -128,13 +94,6 @@ public struct PythonBinding {
     }
 
     /// Calls a generator of an actor.
-    nonisolated(nonsending) public func stream<Item>(
-        in actor: RemoteActor, _ options: TaskOptions?
-    ) async throws -> RemoteStream<Item> {
-        DroppedFields.watch()
-        return try await items(in: actor, options)
-    }
-
     nonisolated(nonsending) func items<Item>(
         in actor: RemoteActor, _ options: TaskOptions?
     ) async throws -> RemoteStream<Item> {
@@ -142,14 +101,7 @@ public struct PythonBinding {
             name, listed(), named(), resumes: nil, options: options ?? TaskOptions())
     }
 
-    /// Calls a generator of an object. Each item is made when it is asked for.
-    nonisolated(nonsending) public func stream<Item: Decodable & Sendable>(
-        in object: PythonObject
-    ) async throws -> AsyncThrowingStream<Item, any Error> {
-        DroppedFields.watch()
-        return try await Self.stream(of: self.object(in: object)) { try await $0.value(as: Item.self) }
-    }
-
+    /// Each item is made when it is asked for.
     static func stream<Item: Sendable>(
         of items: PythonObject, _ read: @escaping @Sendable (PythonObject) async throws -> Item
     ) async throws -> AsyncThrowingStream<Item, any Error> {

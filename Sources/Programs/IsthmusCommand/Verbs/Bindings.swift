@@ -31,9 +31,6 @@ struct Bindings: ParsableCommand {
     @Option(help: "The name of the Swift type. Default: that of the module, in UpperCamelCase.")
     var name: String?
 
-    @Option(help: "The format of the Swift file, 1 or 2. Default: that of the existing file, or else 2.")
-    var format: Int?
-
     @Option(
         help: ArgumentHelp("The python that imports the module. Default: as for a worker.", valueName: "path")
     )
@@ -76,7 +73,6 @@ struct Bindings: ParsableCommand {
         if let swift { command.append("--swift=\(ClusterPlaces.absolute(swift))") }
         if let output { command.append("--output=\(ClusterPlaces.absolute(output))") }
         if let name { command.append("--name=\(name)") }
-        if let format { command.append("--format=\(format)") }
         if check { command.append("--check") }
         if let module { command += ["--", module] }
         try replaceProcess(command)

@@ -3,7 +3,7 @@ import Isthmus
 import TestTraits
 import Testing
 
-/// Calls through the files of format 1 in Generated, which 7e748c0a wrote for Tests/Support/BoundModules.
+/// Calls through the files in Generated, which `isthmus bindings` wrote for Tests/Support/BoundModules.
 @Suite(
     .exclusive, .timeLimit(.minutes(3)), .needs(.cluster),
     .needs(.packages("numpy", "pandas", "pydantic")))
@@ -27,7 +27,8 @@ struct BindingTests {
     }
 
     @Test func `A function gets its dataclass and returns its model`() async throws {
-        let quote: Shop.Quote = try await Shop(client).price(line: tea)
+        let quote: Shop.Quote = try await shop.price(line: tea)
+        #expect(try await shop.price(line: tea, options: TaskOptions()).total == quote.total)
         #expect(quote.total == Shop.Money(amount: 7.5, currency: .eur))
         #expect(quote.line.tags == ["green"] && quote.extraFields == ["clerk": .string("Ann")])
         #expect(try await shop.confirm(quote: quote) == quote)
@@ -35,29 +36,6 @@ struct BindingTests {
             try await shop.price(line: .init(product: "tea", unitPrice: tea.unitPrice, quantity: 101))
         }
         #expect(error?.pythonException?.message == "tea")
-    }
-
-    @Test func `A struct that drops the fields of a subclass warns once`() async throws {
-        let source = """
-            import dataclasses, shop
-            @dataclasses.dataclass
-            class Aisle(shop.Category):
-                number: int = 7
-            def aisle(): return Aisle("tea")
-            """
-        let quiet = try await libraryWarnings {
-            _ = try await shop.price(line: tea)
-            _ = try await shop.ancestors(category: .init(name: "tea"))
-        }
-        #expect(quiet == [])
-        let lines = try await libraryWarnings {
-            for _ in 0..<2 {
-                let aisle = TaskFunction.python(source: source, name: "aisle")
-                let category = try await client.submit(aisle, as: Shop.Category.self).value
-                #expect(category.name == "tea")
-            }
-        }
-        #expect(lines.count == 1 && lines[0].contains("name, parent, number"))
     }
 
     @Test func `An omitted field has its default, and nil is None`() async throws {
@@ -186,7 +164,7 @@ struct BindingTests {
         #expect(try await awkward.getUrl(try: (1, 2)) == .string("camel"))
         #expect(try await awkward.getUrl_() == .snake)
         #expect(try await awkward.合計(数: nil) == "None\"")
-        let actor = try await Awkward.Client(client, client: 1)
+        let actor = try await Awkward.Client(client, client: 1, actorOptions: ActorOptions())
         #expect(try await actor.actor(options: 2, taskOptions: 3) == 7)
         #expect(try await actor.deinit_(self_: 1) == 1)
         #expect(try await actor.subscript_(in: .alias) == "SELF")

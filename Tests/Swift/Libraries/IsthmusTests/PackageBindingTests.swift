@@ -3,7 +3,7 @@ import Isthmus
 import TestTraits
 import Testing
 
-/// Calls through Generated/Zoo.swift, which has format 2.
+/// Calls through Generated/Zoo.swift.
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct PackageBindingTests {
     private let client: Client
     private let zoo: Zoo

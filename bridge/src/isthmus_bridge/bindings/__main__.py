@@ -21,7 +21,6 @@ def _options() -> argparse.Namespace:
     parser.add_argument("-o", "--output", help="the file to write; default: standard output")
     parser.add_argument("--check", action="store_true", help="write nothing, and fail if the file differs")
     parser.add_argument("--name", help="the name of the Swift type; default: that of the module")
-    parser.add_argument("--format", type=int, choices=(1, 2), help="default: that of the file, or else 2")
     options = parser.parse_args()
     if empty := [name for name, value in vars(options).items() if value == ""]:
         parser.error(f"the value of {empty[0]} is empty")
@@ -29,20 +28,9 @@ def _options() -> argparse.Namespace:
         parser.error("--check needs the file to compare: give -o FILE")
     if options.name is not None and options.swift is not None:
         parser.error("--name names a Swift type, and --swift writes Python: leave one out")
-    if options.format is not None and options.swift is not None:
-        parser.error("--format is that of a Swift file, and --swift writes Python: leave one out")
     if options.name is not None and not modules.is_usable_name(options.name):
         parser.error(f"--name {options.name!r} is no name of a Swift type, or one that the bindings need")
     return options
-
-
-def _has_first_format(path: Path) -> bool:
-    """Code that was written against such a file relies on its types, its tasks and its actors."""
-    try:
-        text = path.read_text(encoding="utf-8-sig", errors="replace") if path.is_file() else ""
-    except OSError as error:
-        raise ValueError(f"{path} cannot be read: {error.strerror}") from None
-    return modules.SIGNATURE in text and files.MARK not in map(str.strip, text.splitlines())
 
 
 def _run(options: argparse.Namespace) -> str:
@@ -54,11 +42,7 @@ def _run(options: argparse.Namespace) -> str:
         text, source = from_swift.generate(options.swift), options.swift
     else:
         name, module = importing.load(options.module)
-        is_kept = options.format is None and path is not None and _has_first_format(path)
-        generate = modules.generate if is_kept or options.format == 1 else files.generate
-        text, notes = generate(name, module, options.name)
-        if is_kept:
-            notes.append("The file keeps format 1. --format 2 types more, and keeps a module in one process.")
+        text, notes = files.generate(name, module, options.name)
         source = getattr(module, "__file__", None)
     listing = "".join(f"{line}\n" for line in notes)
     if path is None:

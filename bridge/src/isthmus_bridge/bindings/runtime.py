@@ -1,4 +1,4 @@
-"""What generated Swift of format 2 calls in an interpreter. Its files hold shapes, so these must stay valid.
+"""What generated Swift calls in an interpreter. Its files hold shapes, so these must stay valid.
 
 A shape is the text of a list that describes a type without the stubs, which a worker may lack:
 

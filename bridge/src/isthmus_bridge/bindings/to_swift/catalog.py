@@ -54,9 +54,8 @@ class Catalog:
         self.aliases: dict[Hint, str] = {}
         """What the module calls its unions and literals."""
         self.passed: set[Hint] = set()
-        """The types of arguments, in format 2."""
+        """The types of arguments."""
         self.handles: list[str] = []
-        self.left_out: list[str] = []
 
     def type_of(self, hint: Hint, context: str) -> str:
         """The type for a hint without an obstacle. A literal is named after `context`."""

@@ -43,12 +43,6 @@ def is_constant(node: ast.expr | None, value: Any) -> bool:
     return type(constant) is type(value) and constant == value
 
 
-def is_defined(module: Any, name: str) -> bool:
-    """Whether the source of the module has a `def` of this name."""
-    body = _tree(getattr(module, "__file__", None) or "").body
-    return any(isinstance(one, (ast.FunctionDef, ast.AsyncFunctionDef)) and one.name == name for one in body)
-
-
 @functools.cache
 def _tree(path: str) -> ast.Module:
     return ast.parse("".join(linecache.getlines(path)) if path.endswith(".py") else "")

@@ -1,1 +1,1 @@
-"""Writes format 2, in which a module and its objects live in one interpreter."""
+"""Writes the Swift file, in which a module and its objects live in one interpreter."""

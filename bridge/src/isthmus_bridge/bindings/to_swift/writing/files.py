@@ -19,7 +19,6 @@ from isthmus_bridge.bindings.to_swift.writing.work import Work
 from isthmus_bridge.values.hints import records
 from isthmus_bridge.values.hints.forms import Hint
 
-MARK: Final = "// Format 2."
 #: For a parameter whose class takes plain values, such as `numbers.Real`, `Sized` or a protocol.
 _SAMPLES: Final = {"Int": 1, "Double": 1.5, "String": "a", "Data": b"a"}
 _GENERIC_SAMPLES: Final[dict[str, Any]] = {
@@ -65,7 +64,7 @@ def generate(
     notes += modules.section("Left out:", left_out)
     extensions = [*composites.literals_of_values(registry, name), _conformances(registry, name), *added]
     lines = [
-        *modules.header(path, notes, MARK),
+        *modules.header(path, notes),
         *comment(spelling.docstring(module)),
         *block(f"struct {name}: Sendable", *parts),
         *(line for one in extensions if one for line in ("", *one)),
