@@ -55,13 +55,6 @@ def test_swift_reads_arguments_and_results_of_python_in_place(client):
     assert client.submit(swift("isReadInPlace"), LARGE).result(60)
 
 
-def test_the_form_of_earlier_releases_is_read_and_can_be_written(client, monkeypatch):
-    monkeypatch.setenv("ISTHMUS_ALIGN_ARRAYS", "0")
-    assert b"".join(neutral.pack_pieces(LARGE)) == neutral.pack(LARGE)
-    assert not client.submit(swift("isReadInPlace"), LARGE).result(60)
-    assert np.array_equal(client.submit(swift("scaled"), LARGE, 1.0).result(60), LARGE)
-
-
 def test_a_padded_array_is_copied_where_it_cannot_be_a_view():
     data = b"".join(neutral.pack_pieces(LARGE))
     for memory in (data, memoryview(bytearray(b"\0" + data))[1:]):

@@ -72,11 +72,16 @@ def test_a_message_whose_neutral_form_explodes_is_only_pickled():
     assert with_neutral_form(value, pickled) == pickled
 
 
-def test_labels_can_be_left_out_for_older_readers(monkeypatch):
+def test_labels_can_be_left_out():
     pair = NamedTuple("Pair", [("x", int), ("y", int)])(1, 2)
     assert neutral.pack(pair) != neutral.pack(pair, labels=False) == neutral.pack([1, 2])
-    monkeypatch.setenv("ISTHMUS_VALUE_LABELS", "0")
-    assert neutral.pack(pair) == neutral.pack([1, 2])
+
+
+def test_a_range_without_a_step_has_the_form_that_swift_writes():
+    assert neutral.pack(range(-1, 3)) == neutral.pack({"isthmus.range": [-1, 3, False]})
+    assert neutral.unpack(neutral.pack(range(-1, 3))) == range(-1, 3)
+    with pytest.raises(neutral.NeutralError, match="range has no neutral form"):
+        neutral.pack(range(0, 9, 2))
 
 
 def test_a_pickle_brings_the_source_of_its_classes():

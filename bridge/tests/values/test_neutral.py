@@ -272,7 +272,7 @@ def test_damaged_data_never_causes_a_crash() -> None:
 
 def test_public_names() -> None:
     names = {"NeutralArray", "NeutralError", "Packed", "list_header", "pack", "pack_pieces", "unpack"}
-    assert set(neutral.__all__) == {*names, "WideIntegerError"}
+    assert set(neutral.__all__) == set(names)
 
 
 #: Lists with elements of a single type, which are encoded together, and lists with several types.
@@ -347,8 +347,7 @@ def test_integers_of_more_than_64_bits_come_back(number: int) -> None:
         assert unpack(pack(value)) == value
 
 
-def test_a_result_with_a_wide_integer_keeps_its_pickle_for_earlier_releases() -> None:
+def test_a_result_with_a_wide_integer_needs_no_pickle() -> None:
     data = b"".join(both_forms.result_pieces([2**70]))
-    assert pack([2**70]) in data
-    assert (2**70).to_bytes(9, "little") in data
+    assert data == pack([2**70])
     assert both_forms.load_result(memoryview(data)) == [2**70]

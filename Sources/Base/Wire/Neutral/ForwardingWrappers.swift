@@ -83,7 +83,7 @@ package enum ForwardingWrappers {
     private static func forwarded<T>(
         in value: T, forHints: Bool, as whole: () throws -> NeutralValue
     ) -> Any.Type? {
-        for property in specialProperties(of: value, forHints: forHints, depth: 1) {
+        for property in specialProperties(of: value, depth: 1) {
             guard spend(Limits.wrapperComparisonCost, on: T.self) else { return nil }
             do {
                 let dependencies = NeutralDependencies(forHints: forHints)
@@ -107,7 +107,7 @@ package enum ForwardingWrappers {
     }
 
     /// The stored properties for which the encoder has a form of its own, also in inner wrappers.
-    private static func specialProperties(of value: Any, forHints: Bool, depth: Int) -> [any Encodable] {
+    private static func specialProperties(of value: Any, depth: Int) -> [any Encodable] {
         let mirror = Mirror(reflecting: value)
         let style = mirror.displayStyle
         guard depth <= Limits.wrapperDepthMax, style != .collection, style != .set, style != .dictionary
@@ -115,11 +115,11 @@ package enum ForwardingWrappers {
         var found: [any Encodable] = []
         for child in mirror.children.prefix(Limits.wrapperPropertiesMax) {
             let kind: Any.Type = type(of: child.value)
-            let isRange = forHints && kind is any RangeExpression.Type
+            let isRange = kind is any IntegerRange.Type
             if isRange || kind is any NeutralRepresentable.Type || kind is any EncodableDictionary.Type {
                 if let property = child.value as? any Encodable { found.append(property) }
             } else if kind is any Encodable.Type {
-                found += specialProperties(of: child.value, forHints: forHints, depth: depth + 1)
+                found += specialProperties(of: child.value, depth: depth + 1)
             }
         }
         return found

@@ -57,7 +57,7 @@ extension NeutralMapWriter {
     private mutating func optional(_ value: (some Encodable)?, _ key: Key) throws {
         if let value {
             try encode(value, forKey: key)
-        } else if node.dependencies.isForHints {
+        } else if !node.dependencies.keepsCodableForms {
             encodeNil(forKey: key)
         }
     }

@@ -32,12 +32,6 @@ extension NeutralError {
     }
 }
 
-/// The entries of the map that a decoder reads; nil for other values, and for decoders of other formats.
-package func neutralPairs(of decoder: any Decoder) -> [NeutralPair]? {
-    guard let reader = decoder as? NeutralReader, case .map(let pairs) = reader.value else { return nil }
-    return pairs
-}
-
 /// A `Decoder` for one value of the tree.
 struct NeutralReader: Decoder, SingleValueDecodingContainer {
     let value: NeutralValue
@@ -72,6 +66,13 @@ struct NeutralReader: Decoder, SingleValueDecodingContainer {
         }
         if let own = type as? any DecodableDictionary.Type, let made = try own.init(reading: self) as? T {
             return made
+        }
+        if value.list(tagged: rangeTag) != nil, let own = type as? any IntegerRange.Type {
+            do {
+                if let made = try own.init(form: value) as? T { return made }
+            } catch let error as NeutralError {
+                throw NeutralError(path: pathText(codingPath) + error.path, error.problem)
+            }
         }
         if case .bytes(let bytes) = value, isByteBuffer(type) {
             return try T(from: NeutralReader(value: .string(base64(of: bytes.array)), codingPath: codingPath))

@@ -14,15 +14,20 @@ package final class NeutralDependencies {
     /// tasks without such an object.
     package private(set) var owners: [(any AnyObject & Sendable)?] = []
     private var indices: [TaskID: UInt32] = [:]
-    /// Whether Python builds the values from type hints. Then a field that is nil is written, and a range is
-    /// a range. Other calls keep the forms of `Codable`, on which programs for earlier releases rely.
+    /// Whether Python builds the values from type hints. Then dictionaries are sorted, and a range that
+    /// Python does not have is an error.
     let isForHints: Bool
-    /// Whether the elements of each `Set` are written in an order that is the same in all processes.
-    let sortsSets: Bool
+    /// Whether the value is only hashed for the fingerprint of a step. Then the elements of each `Set` are
+    /// written in an order that is the same in all processes.
+    let isForFingerprint: Bool
 
-    package init(forHints: Bool = false, sortsSets: Bool = false) {
+    /// Stored fingerprints of calls without hints cover the forms of `Codable`, which leaves out a field that
+    /// is nil, and writes a range as the list of its bounds.
+    var keepsCodableForms: Bool { isForFingerprint && !isForHints }
+
+    package init(forHints: Bool = false, forFingerprint: Bool = false) {
         isForHints = forHints
-        self.sortsSets = sortsSets
+        isForFingerprint = forFingerprint
     }
 
     package func index(of task: TaskID, owner: (any AnyObject & Sendable)? = nil) -> UInt32 {
@@ -164,8 +169,13 @@ final class NeutralNode {
         if T.self is any EncodableDictionary.Type, let own = value as? any EncodableDictionary {
             return .leaf(try own.form(at: path, dependencies))
         }
-        if dependencies.isForHints, T.self is any RangeExpression.Type {
-            return .leaf(try .range(value, at: path))
+        if T.self is any RangeExpression.Type, !dependencies.keepsCodableForms {
+            if let range = value as? any IntegerRange { return .leaf(try range.form()) }
+            guard !dependencies.isForHints else {
+                throw NeutralError(
+                    path: pathText(path),
+                    "Python has no \(T.self): pass its bounds, or as an index a PythonSlice")
+            }
         }
         let node = NeutralNode(path: path, dependencies)
         try value.encode(to: node)
@@ -173,7 +183,7 @@ final class NeutralNode {
             return .leaf(.bytes(bytes(ofBase64: text)))
         }
         ForwardingWrappers.check(value, writtenTo: node)
-        if dependencies.sortsSets, value is any EncodableSet {
+        if dependencies.isForFingerprint, value is any EncodableSet {
             return .leaf(try node.resolved(depth: path.count).sortingElements())
         }
         return .node(node)

@@ -33,9 +33,9 @@ struct CallEncoder {
     private var positional: [NeutralValue] = []
     private let kind: ExecutorKind
 
-    init(_ function: TaskFunction, sortsSets: Bool = false) {
+    init(_ function: TaskFunction, forFingerprint: Bool = false) {
         kind = function.kind
-        dependencies = NeutralDependencies(forHints: function.reachesHints, sortsSets: sortsSets)
+        dependencies = NeutralDependencies(forHints: function.reachesHints, forFingerprint: forFingerprint)
     }
 
     mutating func append(_ argument: some Encodable) throws(IsthmusError) {

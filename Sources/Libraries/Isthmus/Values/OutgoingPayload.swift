@@ -47,12 +47,9 @@ enum OutgoingPayload: Sendable {
 }
 
 extension NeutralEncoding {
-    /// Releases up to 93b70f86 cannot read a padded array.
-    private static let alignsArrays = environmentVariable("ISTHMUS_ALIGN_ARRAYS") != "0"
-
     /// Encodes arguments or a result, whose large arrays the receiver uses in place.
     init(payload value: NeutralValue) throws(NeutralError) {
-        try self.init(value, aligningArrays: Self.alignsArrays)
+        try self.init(value, aligningArrays: true)
     }
 
     func joined(after envelope: [UInt8]) -> [UInt8] { envelope.isEmpty ? joined() : envelope + joined() }

@@ -145,7 +145,10 @@ import Wire
         #expect(try NeutralValue(encoding: nil as Int?) == .null)
         #expect(
             try NeutralValue(encoding: Point(x: 1, y: 2, label: nil))
-                == .map([.init(.string("x"), .float(1)), .init(.string("y"), .float(2))]))
+                == .map([
+                    .init(.string("x"), .float(1)), .init(.string("y"), .float(2)),
+                    .init(.string("label"), .null),
+                ]))
         #expect(try NeutralValue(encoding: Base())["name"] == .string("base"))
     }
 

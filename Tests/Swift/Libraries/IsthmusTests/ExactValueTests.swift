@@ -143,7 +143,7 @@ struct ExactValueTests {
         #expect(await problem("['red', 1, 'red', 2]", [Color: Int].self).contains("a list where a map"))
     }
 
-    @Test func `With hints, nil is None and a range is a range, at any depth`() async throws {
+    @Test func `With or without hints, nil is None and a range is a range, at any depth`() async throws {
         struct Query: Encodable {
             var limit: Int?
             var near: Point?
@@ -173,12 +173,29 @@ struct ExactValueTests {
         found.append(try await back.call("show", Query(), options: TaskOptions(retries: 1)).value)
         try await host.close()
         #expect(found == [right, right, right])
-        #expect(try await holds("v == {'pages': [[1, 255]]}", for: Query()))
+        #expect(try await holds("v == {'limit': None, 'near': None, 'pages': [range(1, 256)]}", for: Query()))
 
         let python = try await PythonInterpreter.shared
         #expect(try await python.makeObject(["a": 0..<3]).repr() == "{'a': range(0, 3)}")
         let error = await #expect(throws: IsthmusError.self) { try await python.dict()["a"..."c"] }
         #expect("\(try #require(error))".contains("Python has no ClosedRange<String>"))
+    }
+
+    @Test func `A range comes back as it left, and its stored list is read`() async throws {
+        struct Ranges: Codable, Equatable {
+            var open = -2..<3
+            var empty = 4..<4
+            var widest: ClosedRange<UInt64> = 0...UInt64.max
+            var fractions = 0.5...1.5
+            var absent: Range<Int>?
+        }
+        #expect(try await task("v", Ranges(), as: Ranges.self).value == Ranges())
+        #expect(try await holds("v == [0.5, 1.5]", for: 0.5...1.5))
+        #expect(try await read("[1, 3]", ClosedRange<Int>.self) == 1...3)
+        let stored = "{'open': [-2, 3], 'empty': [4, 4], 'widest': [0, 2**64 - 1], 'fractions': [0.5, 1.5]}"
+        #expect(try await read(stored, Ranges.self) == Ranges())
+        #expect(await problem("range(0)", ClosedRange<Int>.self).contains("an empty range"))
+        #expect(await problem("range(300)", Range<UInt8>.self).contains("300 of a range does not fit"))
     }
 
     @Test func `Typed Python is decoded into the type that is asked for`() async throws {

@@ -48,18 +48,13 @@ def with_neutral_form(value: Any, pickled: bytes) -> bytes:
 
 def result_pieces(value: Any) -> list[Piece]:
     """Encode the result of a task, as `neutral.pack_pieces` does. A missing form fails only its readers."""
-    is_wide = False
     try:
-        try:
-            pieces, has_form = neutral.pack_pieces(value, wide=False), True
-        except neutral.WideIntegerError:
-            # Python of an earlier release needs the pickle.
-            pieces, has_form, is_wide = neutral.pack_pieces(value), True, True
+        pieces, has_form = neutral.pack_pieces(value), True
     except MemoryError:
         raise
     except Exception as error:
         pieces, has_form = [neutral.pack(_text(error))], False
-    if has_form and not is_wide and (is_exact(value) or isinstance(value, (neutral.Packed, memoryview))):
+    if has_form and (is_exact(value) or isinstance(value, (neutral.Packed, memoryview))):
         return pieces
     size = sum(map(len, pieces))
     table: list[Ranges] | str

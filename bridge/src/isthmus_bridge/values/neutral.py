@@ -33,7 +33,6 @@ __all__ = [
     "NeutralArray",
     "NeutralError",
     "Packed",
-    "WideIntegerError",
     "list_header",
     "pack",
     "pack_pieces",
@@ -58,10 +57,6 @@ _KEY_KINDS = frozenset(KEY_TYPES)
 _NO_KEY_MARKERS = frozenset((*range(0x80, 0xA0), 0xC7, 0xC8, 0xC9, *range(0xD4, 0xD9), *range(0xDC, 0xE0)))
 #: The integers that MessagePack has.
 _NARROW = range(-(1 << 63), 1 << 64)
-
-
-class WideIntegerError(NeutralError):
-    """An integer of more than 64 bits, where `wide` is false."""
 
 
 class Packed:
@@ -106,7 +101,7 @@ def pack(
 
 
 def pack_pieces(
-    value: object, *, dependency: Callable[[Any], int | None] | None = None, wide: bool = True
+    value: object, *, dependency: Callable[[Any], int | None] | None = None
 ) -> list[bytes | bytearray | memoryview]:
     """Like `pack`, for arguments and results: large arrays are aligned, and not copied yet.
 
@@ -115,7 +110,7 @@ def pack_pieces(
     if isinstance(value, Packed):
         return [value.data]
     packer = _Packer(bytearray(), dependency)
-    packer.aligns, packer.wide = True, wide
+    packer.aligns = True
     packer.write(value, 0)
     if not packer.large:
         return [bytes(packer.out)]
@@ -181,9 +176,9 @@ class _Packer:
         else:
             self.other(value, depth)
 
-    def error(self, problem: str, kind: type[NeutralError] = NeutralError) -> NeutralError:
+    def error(self, problem: str) -> NeutralError:
         place = "value" + "".join(f"[{step!r}]" for step in self.path)
-        return kind(f"{place}: {problem}")
+        return NeutralError(f"{place}: {problem}")
 
     def integer(self, value: int) -> None:  # noqa: PLR0912 - one branch per form
         out = self.out
@@ -216,7 +211,7 @@ class _Packer:
     def wide_integer(self, value: int) -> None:
         refusal = f"an integer of {value.bit_length()} bits has no neutral form"
         if not self.wide:
-            raise self.error(f"{refusal}, 64 are the most", WideIntegerError)
+            raise self.error(f"{refusal}, 64 are the most")
         if abs(value) >= 10**NEUTRAL_DECIMAL_DIGITS_MAX:
             raise self.error(f"{refusal}, {NEUTRAL_DECIMAL_DIGITS_MAX} digits are the most")
         self.out.append(0x81)
@@ -352,13 +347,16 @@ class _Packer:
                 plain = self.otherwise(value)
         except ValueError as error:
             raise self.error(str(error)) from None
+        if plain is neutral_tags.UNKNOWN and type(value) is range and value.step == 1:
+            # After `otherwise`, because the copy of a handle has the numbers of a range.
+            plain = {neutral_tags.RANGE: [value.start, value.stop, False]}
         if plain is neutral_tags.UNKNOWN:
             from isthmus_bridge.values.neutral_advice import advice
 
             raise self.error(f"{type_name(value)} has no neutral form: {advice(value)}")
         if type(plain) is not neutral_tags.Labelled:
             self.write(plain, depth)
-        elif self.labels and neutral_tags.are_labels_on():
+        elif self.labels:
             self.out.append(0x81)
             self.text(neutral_tags.LABELLED)
             self.out.append(0x92)
@@ -384,7 +382,7 @@ class _Packer:
         except ValueError as error:
             raise self.error(str(error)) from None
         kind = EXTENSION_ARRAY
-        if self.aligns and neutral_arrays.needs_padding(len(data)):
+        if self.aligns and len(data) >= VIEW_BYTES_MIN:
             kind = EXTENSION_PADDED_ARRAY
             head = neutral_arrays.padded(head, len(data), len(self.out) + self.large_bytes)
         self.header(len(head) + len(data), None, 0xC7, 0xC8, 0xC9)

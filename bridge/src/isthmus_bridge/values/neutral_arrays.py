@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import math
-import os
 import re
 import struct
 from typing import Any
 
 from isthmus_bridge.base.released_names import keep_released_names
 
-__all__ = ["NeutralArray", "elements", "head", "needs_padding", "padded", "read", "read_padded"]
+__all__ = ["NeutralArray", "elements", "head", "padded", "read", "read_padded"]
 
 _DTYPE = re.compile(
     r"[<>|](?:b1|[iu][1248]|f(?:2|4|8|16)|c(?:8|16|32)|(?P<text>[SVU])(?P<size>[1-9][0-9]{0,9})"
@@ -79,11 +78,6 @@ def head(dtype: str, shape: tuple[int, ...], size: int) -> bytes:
         raise ValueError(f"an array of {size} bytes whose dtype and shape need {expected}")
     name = dtype.encode("ascii")
     return bytes((len(name),)) + name + bytes((len(shape),)) + struct.pack(f"<{len(shape)}Q", *shape)
-
-
-def needs_padding(size: int) -> bool:
-    """Whether an array of so many bytes is padded. Releases up to 93b70f86 cannot read such a one."""
-    return size >= VIEW_BYTES_MIN and os.environ.get("ISTHMUS_ALIGN_ARRAYS") != "0"
 
 
 def padded(plain: bytes, size: int, position: int) -> bytes:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
@@ -39,11 +38,6 @@ class StructKey(dict[Any, Any]):
 
     def __hash__(self) -> int:  # type: ignore[override]
         return hash(frozenset(self.items()))
-
-
-def are_labels_on() -> bool:
-    """Swift programs that were built with release 7a726401 or an earlier one cannot read labels."""
-    return os.environ.get("ISTHMUS_VALUE_LABELS") != "0"
 
 
 def duration(attoseconds: int) -> dict[str, Any]:

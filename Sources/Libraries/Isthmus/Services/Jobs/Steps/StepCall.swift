@@ -11,10 +11,9 @@ struct StepCall {
     init<Value>(_ call: TaskCall<Value>, _ options: TaskOptions, _ client: Client) throws {
         let job = try ServiceJob(call.function, options, of: nil)
         client.lease.session.warn(of: options)
-        var encoder = CallEncoder(call.function, sortsSets: true)
+        var encoder = CallEncoder(call.function)
         try encoder.append(call.arguments)
-        let value = try encoder.call(keywords: call.arguments.keywords)
-        let encoded = try encoder.finish(value)
+        let encoded = try encoder.finish(keywords: call.arguments.keywords)
         guard encoded.dependencies.isEmpty else {
             throw IsthmusError.argumentNotEncodable(
                 path: "", problem: "a step outlives the tasks of its job: await the value and pass that")
@@ -26,12 +25,17 @@ struct StepCall {
         let identity = NeutralValue.array(
             ["kind", "digest", "options"].compactMap { job.arguments[$0] ?? nil })
         about["definition"] = .string(blake2b128(try identity.encoded()).hexadecimal)
-        about["fingerprint"] = .bytes(try Self.fingerprint(call.function, value))
+        about["fingerprint"] = .bytes(try call.stepFingerprint())
         if (options.placement.backend ?? "native") != "native" { about["without_code"] = .bool(true) }
     }
+}
 
-    /// It is stored. If it changed, the unfinished jobs of an earlier release would fail.
-    private static func fingerprint(_ function: TaskFunction, _ call: NeutralValue) throws -> [UInt8] {
+extension TaskCall {
+    /// It is stored. If it changed, unfinished jobs would fail with `stepMismatch` after an upgrade.
+    package func stepFingerprint() throws -> [UInt8] {
+        var encoder = CallEncoder(function, forFingerprint: true)
+        try encoder.append(arguments)
+        let call = try encoder.call(keywords: arguments.keywords)
         // The definition of a command has the beginning of its command line.
         let command = function.kind == .command ? try function.definition() : []
         let parts: [NeutralValue] = [.string(function.description), .bytes(command), try call.sortingMaps()]
