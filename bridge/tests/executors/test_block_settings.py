@@ -22,7 +22,7 @@ def check(state, *makers):
     for step in (1, -1):
         opened = {}
         for number, make in enumerate(makers, 1):
-            opened[number] = scopes.ROOT.run(lambda: blocks.Context(make(), 0, number))
+            opened[number] = scopes.ROOT.run(lambda: blocks.Context(make(), 0, number, False))
             scopes.ROOT.run(opened[number].enter)
         for left in list(opened)[::step]:
             for number in opened:

@@ -75,7 +75,8 @@ class Swift:
         """Returns the number of the block, and a function that leaves it."""
         block = next(self.numbers)
         self.send(NAMES, "eval", source, flags=0, **where)
-        self.send(VERBS, "Context", ["object", self.last], self.last, block, [[0]], flags=HAS_PLACES, **where)
+        arguments = ["object", self.last], self.last, block, False
+        self.send(VERBS, "Context", *arguments, [[0]], flags=HAS_PLACES, **where)
         context = self.last
         self.send(context, "enter", flags=0, **where)
         return block, lambda: self.send(context, "leave", None, **where)
@@ -320,7 +321,8 @@ def test_a_call_before_the_block_of_a_manager_that_has_taken_effect_warns(unwarn
     manager = swift.last
     swift.run("pass", task=task)
     assert swift.errors == ""
-    swift.send(VERBS, "Context", ["object", manager], manager, next(swift.numbers), [[0]], flags=HAS_PLACES)
+    arguments = ["object", manager], manager, next(swift.numbers), False
+    swift.send(VERBS, "Context", *arguments, [[0]], flags=HAS_PLACES)
     context = swift.last
     swift.send(context, "enter", flags=0)
     swift.send(context, "leave", None)

@@ -7,7 +7,6 @@ ready, because the scheduler knows neither the actor's methods nor whether it is
 from __future__ import annotations
 
 import logging
-import threading
 import weakref
 from collections.abc import Iterable
 from functools import partial
@@ -16,8 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from .._protocol.service_records import call_body
 from .._services.call import Call
 from .._services.handle import calls_of, packed
-from .._tasks.shipping.shipment import of_engine
-from ..errors import ExecutorCrashed, ServiceError
+from ..errors import ExecutorCrashed
 from . import limits
 from .queueing.core import ENDED, READY, UNKNOWN
 from .service import SERVICE
@@ -26,13 +24,8 @@ if TYPE_CHECKING:
     from .._session.ledger import Ledger
     from .._session.threads.engine import Engine
     from .queueing.members import Replica
-    from .version import Origin
 
 _log: Final = logging.getLogger("isthmus")
-_OF_EARLIER_RELEASE: Final = (
-    "the actor %s may have other code than its pool, because a scheduler or worker before 0.5.0 starts each "
-    "actor with the files that the client has sent last: upgrade the cluster, or call replace"
-)
 _EDITED: Final = (
     "the actor %s has started with another %s than the earlier actors of its pool, because files were edited "
     "that the client does not ship: list them in py_modules, or call replace"
@@ -65,13 +58,12 @@ class Front(Protocol):
 class Watch:
     """Follows an actor until it has ended. That keeps neither the pool nor its client alive."""
 
-    def __init__(self, membership: Membership, front: Front, member: Replica, origin: Origin | None) -> None:
-        self._origin = origin
+    def __init__(self, membership: Membership, front: Front, member: Replica, *, is_python: bool) -> None:
+        self._is_python = is_python
         self._references = weakref.ref(membership), weakref.ref(front), weakref.ref(member)
-        self._calls = calls_of(membership.client, SERVICE)
+        self._calls = calls_of(membership.client)
         self._id = member.target.id
-        self._must_poll = False
-        self._ask("watch")
+        self._watch()
 
     def _send(self, verb: str, **arguments: object) -> Call[Any]:
         call: Call[Any] = Call(self._calls, call_body(SERVICE, verb, self._id, packed(arguments)))
@@ -79,22 +71,20 @@ class Watch:
         self._calls.push()
         return call
 
-    def _ask(self, verb: str, **arguments: object) -> None:
-        self._send(verb, **arguments).add_done_callback(self._take)
+    def _watch(self, **known: object) -> None:
+        self._send("watch", **known).add_done_callback(self._take)
 
     def _take(self, call: Call[Any]) -> None:
         membership, front, member = self._references[0](), self._references[1](), self._references[2]()
         if membership is None or front is None or member is None:
             return
-        if isinstance(call.error, ServiceError) and not self._must_poll:
-            # A scheduler before 0.5.0 lacks the verb.
-            self._must_poll = True
-            self._ask("find")
         if call.error is not None:
             return
         row, before, was_failing = call.result(), member.row, keeps_failing(member)
         has_restarted = row is not None and row["restarts"] > before.get("restarts", 0)
-        self._check_code(front, member, row, has_restarted)
+        # The probes of a detached client would be tasks of its batch, so it cannot ask for the modules.
+        if has_restarted and self._is_python and front.ledger.detached:
+            _log.warning(_RESTARTED, self._id)
         if row is None or has_restarted or (_is_running(before) and not _is_running(row)):
             _doubt(front, member)
         if row is None:
@@ -111,25 +101,7 @@ class Watch:
                 give_up(front, member, failure(member))
                 if not membership.is_shared:
                     self._send("kill")
-        if self._must_poll:
-            timer = threading.Timer(limits.POOL_FIND_SECONDS, self._ask, ("find",))
-            timer.daemon = True
-            timer.start()
-        else:
-            self._ask("watch", state=row["state"], restarts=row["restarts"])
-
-    def _check_code(self, front: Front, member: Replica, row: object, has_restarted: bool) -> None:
-        """Warn if the new process of an actor may have other code than its version, and no probe tells."""
-        if self._origin is None or row is None or (member.row and not has_restarted):
-            return
-        shipment = of_engine[front.engine]
-        is_behind = self._origin.is_behind(shipment)
-        member.is_behind_client = is_behind and not self._must_poll
-        if is_behind and self._must_poll:
-            _log.warning(_OF_EARLIER_RELEASE, self._id)
-        # The probes of a detached client would be tasks of its batch, so it cannot ask for the modules.
-        if has_restarted and front.ledger.detached:
-            _log.warning(_RESTARTED, self._id)
+        self._watch(state=row["state"], restarts=row["restarts"])
 
 
 def _doubt(front: Front, member: Replica) -> None:
@@ -190,12 +162,8 @@ def take_answer(member: Replica, answer: object, engine: Engine) -> bool:
     """Read the value of a probe. Returns false if the member must get no calls."""
     # The next restart follows its death, and no failure of its constructor.
     member.failed_starts = -1
-    was_behind = member.is_behind_client
-    member.is_behind_client = False
     if not isinstance(answer, dict):
-        # An executor of an earlier release says nothing.
-        if was_behind:
-            engine.later(partial(_log.warning, _OF_EARLIER_RELEASE, member.target.id))
+        # The probe has raised, or the actor has nothing to report.
         return True
     if "missing" in answer:
         member.refusal = AttributeError(f"batching names an unknown method: {answer['missing']}")

@@ -41,7 +41,7 @@ POOL_START_SECONDS: Final = 0.02
 POOL_ROUND_TRIP_SECONDS_MAX: Final = 0.5
 #: For so long after a member has started a call promptly, it is expected to do that again.
 POOL_PROMPT_SECONDS: Final = 0.1
-#: How often a pool looks at members that start, and asks a scheduler of an earlier release about each.
+#: How often a pool looks at members that start.
 POOL_FIND_SECONDS: Final = 0.25
 #: A pool stays registered with its client for so long after its last call. Registering wakes a thread.
 POOL_IDLE_SECONDS: Final = 0.1

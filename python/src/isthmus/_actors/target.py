@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -13,7 +12,7 @@ from .._base import current
 from .._services.streams.reader import Reader
 from .._session.task_table import label_of
 from .._tasks.owner import engine_of
-from ..errors import ForkedClientError, RemoteError, ServiceError
+from ..errors import ForkedClientError, RemoteError
 from ..future import Future
 from ..options import ActorRole, SwiftFunction, TaskOptions
 from . import limits
@@ -139,9 +138,7 @@ class Target:
 
     def kill(self) -> None:
         """End the actor, and give its process little time for threads and exit handlers."""
-        # A scheduler before 0.4.0 lacks this verb, and the next call reports any other failure.
-        with contextlib.suppress(ServiceError):
-            request(self.client(), "hurry", self.id)
+        request(self.client(), "hurry", self.id)
         self._end()
 
     def _end(self) -> None:

@@ -19,25 +19,11 @@ from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.tasks import actors
 
 from .._tasks.owner import engine_of
-from .._tasks.shipping.shipment import Code, Shipment, of_engine
+from .._tasks.shipping.shipment import Code, of_engine
 from .._values.pickling.packing import pack
 from .creation import Recipe
 from .serving import Serving
 from .target import Target
-
-
-@dataclass(frozen=True)
-class Origin:
-    """The files of a version. Unlike the version, it keeps no client alive."""
-
-    code: Code
-
-    def is_behind(self, shipment: Shipment) -> bool:
-        """Whether the client has sent files since these."""
-        present = shipment.code
-        if present.session != self.code.session:
-            return present.files != self.code.files
-        return bool(self.code.files) and present.restart != self.code.restart
 
 
 @dataclass
@@ -52,10 +38,6 @@ class Version:
     code: Code
     #: The checksums of the modules that its actors have imported from files outside of installed packages.
     modules: dict[str, int] = field(default_factory=dict)
-
-    def origin(self) -> Origin | None:
-        """None for Swift actors, whose code is in their executable."""
-        return None if self.recipe.about.is_swift else Origin(self.code)
 
     def make(self) -> Target:
         """Start an actor."""

@@ -140,12 +140,11 @@ def supervise(job: Job, scope: scopes.Scope) -> None:
             one.runner.supervise(job)
 
 
-def result(job: Job, number: int, *, may_suspend: bool) -> Any:
+def result(job: Job, number: int) -> Any:
     """The result of the job of a call, or `SUSPENDED`. A request to stop cancels it."""
     loop, reason = job.runner.loop, 0
-    yields = may_suspend and loop is _loops[0] and scopes.is_main_thread()
-    if may_suspend:
-        _jobs[number], table.when_freed[number] = job, _abandon
+    yields = loop is _loops[0] and scopes.is_main_thread()
+    _jobs[number], table.when_freed[number] = job, _abandon
     try:
         # Other calls' coroutines must not run as this call, whose cancellation would hit their closures.
         is_waited_for = yields and bool(_suspended)

@@ -36,9 +36,9 @@ _NOT_ISOLATED = {"jax", "tensorflow", "mlx"}
 
 
 class Context:
-    """One `with` statement. Clients of release 7e748c0a give only the manager, and share one scope."""
+    """One `with` statement."""
 
-    def __init__(self, manager: Any, entry: int = 0, number: int = 0, owns_outer: bool = False) -> None:
+    def __init__(self, manager: Any, entry: int, number: int, owns_outer: bool) -> None:
         awaitables.note_opened(manager)
         self._entered = [manager] if entry in table.entered else []
         self._manager = manager = table.entered.pop(entry, manager)
@@ -71,7 +71,7 @@ class Context:
             overlaps.note_call()
         own = self._take_back() if overlaps.is_eager(type(self._manager)) else []
         self._is_open = True
-        if self._number and scopes.is_main_thread():
+        if scopes.is_main_thread():
             self._scope = scopes.Scope(self._number, self._outer)
             self._scope.runner = self._outer.runner if self._owns_outer else None
             scopes.activate(self._scope)

@@ -322,8 +322,8 @@ def _ask(callback: _Callback, closure: int, values: list[Any], names: list[str])
     is_main, cancel = callback.thread is threading.main_thread(), coroutine.cancel
     try:
         forms = list(map(table.keep, numbers, values))
-        block = [] if table.Client.is_old else [scopes.present().number]
-        question = neutral.pack([table.CALLBACK, [callback.number, closure, numbers, forms, names, *block]])
+        block = scopes.present().number
+        question = neutral.pack([table.CALLBACK, [callback.number, closure, numbers, forms, names, block]])
         _finish(endings.of_value(neutral.Packed(question), None, calls.NEUTRAL))
     except BaseException:
         table.released.extend(numbers)

@@ -36,7 +36,7 @@ from isthmus_bridge.values.neutral import Packed
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-__all__ = ["PythonInterpreter", "call", "copy_of_handle", "request"]
+__all__ = ["PythonInterpreter", "copy_of_handle", "request"]
 
 WANTS_VALUE, HAS_PLACES, IS_NESTED, IS_ANSWER = 1, 2, 4, 8
 OWNS_BLOCK, KEEPS_COROUTINE, IS_FOR_TAKER, TAKES_COROUTINES = 16, 32, 64, 128
@@ -49,14 +49,12 @@ _PREPARING = (verbs.same, verbs.import_module, verbs.Context, verbs.resume, verb
 class PythonInterpreter:
     """The actor. It has the process to itself, so its state is that of the modules."""
 
-    def __init__(self, output_bytes: int = 0) -> None:
+    def __init__(self, output_bytes: int) -> None:
         objects.update({table.NAMES: _Names(), VERBS: verbs})
         resident.ends_with_process = True
         finalization.tables.append(objects)
         after_import("asyncio", running_loop.adapt)
-        if output_bytes:
-            table.Client.is_old = False
-            _isthmus.keep_output(output_bytes)
+        _isthmus.keep_output(output_bytes)
 
 
 class _Names:
@@ -81,11 +79,6 @@ def _imported(path: str) -> Any:
 def copy_of_handle(number: int, path: list[str]) -> Any:
     """Make an object the value of a task, on which others can depend."""
     return table.find(number, path)
-
-
-def call(head: bytes, path: Any, /, *given: Any, **kwargs: Any) -> Any:
-    """A request of release 7e748c0a, whose head lacks the block, the caller and the lookups."""
-    return request(head[:24] + bytes(24) + head[24:], path, *given, **kwargs)
 
 
 def request(head: bytes, names: Any, /, *given: Any, **kwargs: Any) -> Any:
@@ -166,7 +159,7 @@ class _Request:
                 value = self._run(scope, self._call)
             if type(value) is awaiting.Await:
                 job = value.start(scope, self._caller, owns_block=bool(self.flags & OWNS_BLOCK))
-                value = awaiting.result(job, self.number, may_suspend=not table.Client.is_old)
+                value = awaiting.result(job, self.number)
         except BaseException as error:
             _explain(error, scope, objects.get(self._target))
             raise
@@ -273,7 +266,6 @@ def _needs_scope(function: Any, owner: Any) -> bool:
         and function is not verbs.same
         and function is not verbs.Context
         and type(owner) is not verbs.Context
-        and not table.Client.is_old
         and scopes.is_main_thread()
         and are_in_reach()
     )

@@ -34,8 +34,6 @@ when_freed: dict[int, Callable[[int], None]] = {}
 class Client:
     """What is known about the Swift side."""
 
-    is_old = True
-    """Whether it is of release 7e748c0a, which knows no summaries, blocks and suspended calls."""
     takes_coroutines = False
     """Whether its present request calls a function of asyncio."""
 
@@ -84,7 +82,7 @@ def keep(number: int, value: Any) -> Any:
         return value
     objects[number] = value
     form = form_of(value)
-    return [_summary(value)] if form is OPAQUE and not Client.is_old else form
+    return [_summary(value)] if form is OPAQUE else form
 
 
 def _summary(value: Any) -> str:

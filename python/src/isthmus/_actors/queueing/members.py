@@ -61,8 +61,6 @@ class Replica(Member[Any]):
         self.modules: dict[str, int] = {}
         #: Those in its last answer to a probe.
         self.own_modules: dict[str, int] = {}
-        #: Whether it has started after the client has sent other files, and has not answered a probe since.
-        self.is_behind_client = False
         #: If it has ended as a member but may still live: the error of the calls that no other member takes.
         self.refusal: Exception | None = None
         #: Whether it has left the pool, and only finishes its calls.
