@@ -24,12 +24,6 @@ ROWS: dict[str, list[Row]] = {
             "Client.Configuration*; Client(configuration)",
             "Python: a dictionary of keyword arguments",
         ),
-        Row(
-            "deprecated names",
-            "",
-            "Client.embedded*; Function; Outcome; TaskOptions.Retries.backoffMax",
-            "Swift only: they are from the first release",
-        ),
         Row("joining a cluster", "Client.address", "Client.address; Client(connecting)"),
         Row("slots", "Client(slots); Client(max_workers)", "Client.makeEmbedded(slots)"),
         Row("local workers on demand", "Client(autoscale)", "Client.makeEmbedded(autoscale)"),
@@ -374,7 +368,7 @@ ROWS: dict[str, list[Row]] = {
         ),
         Row("batching, and a bound on a pool's queue", "Serving*; batched", "ServingOptions*"),
         Row("the status of a pool", "ActorPool.status; PoolStatus*", "ActorPool.status; ActorPool.Status*"),
-        Row("a full pool", "PoolFull", "IsthmusError.refused", "Swift: with the code `.poolFull`"),
+        Row("a full pool", "PoolFull", "IsthmusError.poolFull"),
         Row(
             "calls that pass waiting ones", "UNORDERED", "ActorOptions.keepsOrder", "Python: `ordered=False`"
         ),
@@ -439,7 +433,11 @@ ROWS: dict[str, list[Row]] = {
             "Python raises the original exception if possible",
         ),
         Row("error of a Swift function", "", "IsthmusError.swift; SwiftFailure*", "Python: `RemoteError`"),
-        Row("a program has failed", "CommandFailed*", "IsthmusError.commandFailure; CommandFailed*"),
+        Row(
+            "a program has failed",
+            "CommandFailed*",
+            "IsthmusError.commandFailed; IsthmusError.commandFailure; CommandFailed*",
+        ),
         Row("failed task, attempt and worker", "", "TaskFailure*", "Python: `Future.outcome`"),
         Row("timeout", "TaskTimeout", "IsthmusError.timedOut"),
         Row("deadline exceeded", "DeadlineExceeded", "IsthmusError.deadlineExceeded"),

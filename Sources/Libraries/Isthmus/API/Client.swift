@@ -97,6 +97,11 @@ public final class Client: Sendable {
         var encoder = CallEncoder(function)
         for argument in repeat each arguments { try encoder.append(argument) }
         let call = try encoder.finish(keywords: keywords)
+        // A nested task has to be submitted before its parent ends.
+        if call.waitsForPool, TaskContext.current == nil {
+            let checked = try lease.session.check(function, options)
+            return RemoteTask(handle: try await DeferredTask.start(checked, call, lease: lease))
+        }
         let handle = try await lease.session.submit(
             function, options, call.encoding, dependencies: try call.tasks(), lease: lease)
         return RemoteTask(handle: handle)

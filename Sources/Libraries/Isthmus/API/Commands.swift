@@ -23,7 +23,7 @@ extension TaskFunction {
     ///   - program: a path, or a name that is looked up in `PATH` on the worker.
     ///   - environment: changes to that of the worker; nil removes a variable.
     ///   - folder: where the program runs; nil: where the worker does.
-    ///   - check: whether a status other than 0 is an error; see `IsthmusError.commandFailure`.
+    ///   - check: whether a status other than 0 is an error; see `IsthmusError.commandFailed`.
     public static func command(
         _ program: String, _ arguments: String..., environment: [String: String?] = [:],
         folder: String? = nil,
@@ -106,20 +106,27 @@ public struct CommandFailed: Hashable, Sendable {
     /// The last lines that it wrote to standard error.
     public let standardError: String
     /// The task that ran it.
-    public let task: TaskFailure
-}
+    public var task: TaskFailure { report.task }
+    /// The executor reports a failed command like an error that a Swift function has thrown.
+    package let report: SwiftFailure
 
-extension IsthmusError {
-    /// Nil unless a command has ended with a status other than 0. The error is then `swift`, with the type
-    /// `CommandFailed`.
-    public var commandFailure: CommandFailed? {
-        guard case .swift(let failure) = self, failure.type == "CommandFailed" else { return nil }
+    /// Nil unless the report is that of a failed command.
+    init?(_ report: SwiftFailure) {
+        guard report.type == "CommandFailed" else { return nil }
         // "exit status 3 from NAME", and the end of standard error in further lines.
-        let parts = failure.message.split(separator: "\n", maxSplits: 1, omittingEmptySubsequences: false)
+        let parts = report.message.split(separator: "\n", maxSplits: 1, omittingEmptySubsequences: false)
         guard let status = parts[0].split(separator: " ").dropFirst(2).first.flatMap({ Int($0) }) else {
             return nil
         }
-        return CommandFailed(
-            status: status, standardError: parts.dropFirst().first.map(String.init) ?? "", task: failure.task)
+        self.status = status
+        self.standardError = parts.dropFirst().first.map(String.init) ?? ""
+        self.report = report
+    }
+}
+
+extension IsthmusError {
+    /// The details of the case `commandFailed`; nil for any other case.
+    public var commandFailure: CommandFailed? {
+        if case .commandFailed(let failure) = self { failure } else { nil }
     }
 }

@@ -6,6 +6,7 @@ extension IsthmusError: CustomStringConvertible {
         switch self {
         case .python(let exception): exception.description
         case .swift(let failure): failure.description
+        case .commandFailed(let failure): failure.report.description
         case .executorCrashed(let task): task.told("killed its executor")
         case .memoryLimit(let task): task.told("was over the memory limit of its executor")
         case .timedOut(let task): task.told("ran for longer than its timeout")
@@ -17,7 +18,7 @@ extension IsthmusError: CustomStringConvertible {
         case .initializerFailed(let task): task.told("did not run")
         case .dependencyFailed(let task, let cause):
             task.told("did not run, because a task that it needs failed") + cause.tracebackBelow
-        case .refused(let task): task.told("was refused")
+        case .refused(let task), .poolFull(let task): task.told("was refused")
         case .limit(let text): text
         case .argumentNotEncodable(let path, let problem):
             "\(path.isEmpty ? "an argument" : path) cannot be sent: \(problem)"

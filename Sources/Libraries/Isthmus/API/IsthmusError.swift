@@ -3,14 +3,13 @@ import Wire
 /// Why a task has no value, or could not be submitted.
 ///
 /// Every `description` says what happened, where, and what to do about it.
-///
-/// The cases are final, so a `switch` over them keeps compiling. A new kind of failure gets the nearest case,
-/// and a ``code`` of its own.
 public enum IsthmusError: Error, Sendable, Hashable {
     /// The Python function raised an exception.
     case python(PythonException)
     /// The Swift function threw an error.
     case swift(SwiftFailure)
+    /// The command ended with a status other than 0.
+    case commandFailed(CommandFailed)
     /// The executor process died while it ran the task (a segfault, `os._exit`, a Swift trap), more often
     /// than the cluster tries again. The detail names the signal and quotes the last lines of output.
     case executorCrashed(TaskFailure)
@@ -40,6 +39,8 @@ public enum IsthmusError: Error, Sendable, Hashable {
     /// The cluster did not accept the task: it exceeds a limit, has an unknown option, or no worker can
     /// ever run it.
     case refused(TaskFailure)
+    /// The pool did not accept the call, because `maximumWaiting` calls wait. A server should answer 503.
+    case poolFull(TaskFailure)
     /// The task was not submitted because it would exceed a limit of this client, which the text names.
     case limit(String)
     /// An argument cannot be encoded. `path` names the argument and the part of it.
@@ -66,12 +67,12 @@ public enum IsthmusError: Error, Sendable, Hashable {
     public var mayHaveRun: Bool {
         switch self {
         case .sessionLost(_, let mayHaveRun): mayHaveRun
-        case .python, .swift, .executorCrashed, .memoryLimit, .timedOut, .deadlineExceeded, .cancelled, .lost,
-            .workerLost, .valueLost, .resultNotDecodable, .sessionRefused, .closed:
+        case .python, .swift, .commandFailed, .executorCrashed, .memoryLimit, .timedOut, .deadlineExceeded,
+            .cancelled, .lost, .workerLost, .valueLost, .resultNotDecodable, .sessionRefused, .closed:
             true
         case .refused(let failure): failure.attempt > 0
         case .initializerFailed, .dependencyFailed, .limit, .argumentNotEncodable, .invalidFunction,
-            .invalidOptions, .connection:
+            .invalidOptions, .connection, .poolFull:
             false
         }
     }
@@ -81,10 +82,11 @@ public enum IsthmusError: Error, Sendable, Hashable {
         switch self {
         case .python(let exception): exception.task
         case .swift(let failure): failure.task
+        case .commandFailed(let failure): failure.task
         case .executorCrashed(let task), .memoryLimit(let task), .timedOut(let task),
             .deadlineExceeded(let task), .cancelled(let task), .lost(let task), .workerLost(let task),
             .valueLost(let task), .initializerFailed(let task), .dependencyFailed(let task, _),
-            .refused(let task), .resultNotDecodable(let task):
+            .refused(let task), .poolFull(let task), .resultNotDecodable(let task):
             task
         case .limit, .argumentNotEncodable, .invalidFunction, .invalidOptions, .connection, .sessionLost,
             .sessionRefused, .closed:
@@ -157,7 +159,6 @@ public struct TaskFailure: Sendable, Hashable {
     public let output: String
     /// Where its Python code was when its timeout passed or its executor crashed; empty otherwise.
     public internal(set) var stack = ""
-    var isOfFullPool = false
     /// Whether it is a call that may have begun before its actor ended.
     var mayHaveBegun = false
     /// Whether the task is a request to an interpreter, whose id and function mean nothing to the user.

@@ -15,8 +15,8 @@ public protocol IsthmusFailure: Error {
 extension IsthmusError: IsthmusFailure {
     /// A task that did not run because another one has failed has the status of that one.
     public var httpStatus: Int {
-        if case .dependencyFailed(_, let cause) = self { return cause.httpStatus }
-        return switch code {
+        switch self {
+        case .dependencyFailed(_, let cause): cause.httpStatus
         case .poolFull, .connection, .sessionLost, .closed: 503
         case .timedOut, .deadlineExceeded: 504
         default: 500

@@ -44,7 +44,7 @@ private struct NodeListing: Decodable, Sendable {
 extension Client {
     /// The workers that are in the cluster now.
     ///
-    /// - Throws: `ServiceError` if the scheduler is too old, `IsthmusError.closed` or `sessionLost`.
+    /// - Throws: `IsthmusError.closed` or `sessionLost`.
     public func nodes() async throws -> [NodeInfo] { try await nodeListing().nodes }
 
     /// Whether the scheduler has an autoscaler that may add workers, or was started with `--expect`.

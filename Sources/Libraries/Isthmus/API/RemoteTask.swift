@@ -9,7 +9,7 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     let handle: TaskHandle
 
     /// The task's id, as `isthmus explain` takes it. A call of a pool with `serving` has that of the task in
-    /// which an actor has taken it, and until then an empty one.
+    /// which an actor has taken it, and until then an empty one. So has a task that waits for such a call.
     public var id: String { handle.task?.description ?? "" }
 
     /// Whether the task has ended, successfully or not.
@@ -82,8 +82,7 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     /// This also works while compiled code holds the GIL. For a Swift function or a command, the text
     /// describes its processes. It never contains the values of variables.
     ///
-    /// - Throws: `ServiceError` if the scheduler is of an earlier release; `IsthmusError` if the client is
-    ///   closed or has lost its session.
+    /// - Throws: `IsthmusError` if the client is closed or has lost its session.
     public func stack() async throws -> String {
         if isDone { return "Task \(self.id) has ended.\n" }
         let id = id

@@ -137,7 +137,6 @@ public struct TaskOptions: Hashable, Sendable {
             fields.append(Field("actor_about", .string(about), matters: true))
             if isOfInterpreter { fields.append(Field("actor_yields", .flag(true), matters: true)) }
             if !keepsOrder { fields.append(Field("actor_unordered", .flag(true), matters: true)) }
-            // A scheduler of an earlier release ignores it, and gives the actor the client's latest code.
             if let actorCode { fields.append(Field("actor_code", .unsigned(UInt64(actorCode)))) }
         case .call(let actor): fields.append(Field("actor_call", .string(actor), matters: true))
         case nil: break

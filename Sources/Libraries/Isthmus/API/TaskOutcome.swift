@@ -128,7 +128,7 @@ struct ReceivedOutcome: Sendable {
         }
     }
 
-    /// Why the last attempt ran on its backend; nil if a newer scheduler has another reason.
+    /// Why the last attempt ran on its backend; nil if the outcome names no reason.
     var choice: TaskOutcome.Choice? {
         switch head.choice.reason {
         case .onlyPossible: .onlyOption
@@ -209,7 +209,7 @@ struct ReceivedOutcome: Sendable {
         return try? NeutralValue(viewing: part.bytes)
     }
 
-    var code: OutcomeCode? { OutcomeCode(head.reason, summary: summary, detail: detail, task: task) }
+    var code: OutcomeCode? { summary?["code"]?.string.flatMap(OutcomeCode.init) }
 
     private func exception(_ failure: TaskFailure, isSwift: Bool) -> IsthmusError {
         exception(summary, text(.traceback), failure, isSwift: isSwift)
@@ -225,7 +225,10 @@ struct ReceivedOutcome: Sendable {
     ) -> IsthmusError {
         let type = summary?["class"]?.string ?? "an exception"
         let message = summary?["message"]?.string ?? failure.detail
-        if isSwift { return .swift(SwiftFailure(type: type, message: message, task: failure)) }
+        if isSwift {
+            let report = SwiftFailure(type: type, message: message, task: failure)
+            return CommandFailed(report).map(IsthmusError.commandFailed) ?? .swift(report)
+        }
         var attributes: [String: DynamicValue] = [:]
         var omitted: [String] = []
         for case .array(let pair) in summary?["attributes"]?.listed ?? [] {

@@ -111,8 +111,7 @@ public struct RemoteActor: Sendable {
             try await pool.kill()
             return wasAlive
         }
-        // A scheduler before 0.4.0 lacks this verb, and the next call reports any other failure.
-        _ = try? await ServiceEndpoint(try await client, "actors", id).call("hurry")
+        _ = try await ServiceEndpoint(try await client, "actors", id).call("hurry")
         return try await end()
     }
 

@@ -10,7 +10,7 @@ public struct RestartReport: Hashable, Sendable, Codable {
     public let actors: Int
     /// The workers that have not answered in time. They replace their executors when they are back.
     public let silent: [String]
-    /// The workers that cannot do it: those of other engines, and of older releases.
+    /// The workers that cannot do it: those of other engines.
     public let skipped: [String]
 }
 
@@ -20,7 +20,7 @@ extension Client {
     /// Tasks that start afterwards run the code that is installed now, whoever has submitted them. Running
     /// tasks finish, and this does not wait for them. Actors keep their processes, and shipped code stays.
     ///
-    /// - Throws: `ServiceError` if the scheduler is too old, `IsthmusError.closed` or `sessionLost`.
+    /// - Throws: `IsthmusError.closed` or `sessionLost`.
     @discardableResult
     public func restartAllExecutors() async throws -> RestartReport {
         try await ServiceEndpoint(self, "executors", "all").call("restart").decoded()

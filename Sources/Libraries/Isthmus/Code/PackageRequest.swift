@@ -73,7 +73,7 @@ struct PackageRequest: Encodable {
         code = ifAny(found.projects(of: shipped).map(relative).sorted())
         unsent = ifAny(ProjectFiles.unsentIndexes())
         refresh = all.contains("--refresh") ? Int(Date().timeIntervalSince1970 * 1e6) : nil
-        // Workers of earlier releases can install a mere list.
+        // A mere list has version 1, because the keys of cached results contain the digest of this text.
         let hasFiles =
             found.folder != nil || found.cwd != nil || found.archives.count + found.stamps.count > 0
         version = hasFiles || plain != all ? 2 : 1

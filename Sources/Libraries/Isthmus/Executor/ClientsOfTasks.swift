@@ -96,7 +96,7 @@ enum ClientsOfTasks {
             Logger(label: "isthmus").warning(
                 """
                 the Python tasks of this function run without its client's files, packages and environment: \
-                upgrade that client, and give it only names and variables in UTF-8
+                give that client only names and variables in UTF-8
                 """, metadata: ["why": "\(problem)"])
         }
         return try await Client(

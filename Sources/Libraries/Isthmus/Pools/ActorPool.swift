@@ -25,7 +25,9 @@ extension Client {
     /// a pool without `serving`.
     ///
     /// Its calls become tasks only when an actor takes them. Until then, their `id` is empty and `flush` does
-    /// not cover them, and whoever passes one as an argument waits until it has ended.
+    /// not cover them. The same holds for a task that has one as an argument, until that call has ended.
+    /// `submit` and the calls of such a pool return without waiting for it. Whatever else takes one as an
+    /// argument waits, such as the call of an actor, which must keep its place in the order.
     nonisolated(nonsending) public func actorPool<each Argument: Encodable>(
         _ constructor: TaskFunction, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], size: Int, options: ActorOptions = ActorOptions(),
@@ -94,7 +96,7 @@ public struct ActorPool: Sendable {
 
     /// Calls a method of one of the actors; see `RemoteActor.call`.
     ///
-    /// - Throws: also an `IsthmusError` with the code `poolFull`, if `maximumWaiting` calls wait.
+    /// - Throws: also `IsthmusError.poolFull`, if `maximumWaiting` calls wait.
     @discardableResult
     nonisolated(nonsending) public func call<each Argument: Encodable, Value: Decodable & Sendable>(
         _ method: String, _ arguments: repeat each Argument,

@@ -160,9 +160,12 @@ final class PoolDispatcher: Sendable {
         async throws -> TaskHandle
     {
         if serving != nil { try Task.checkCancellation() }
-        let arguments = try await arguments.withSharesInserted(for: kind)
-        let (encoding, dependencies) = (arguments.call.encoding, try await arguments.call.tasks())
-        let isBlocked = dependencies.contains { $0.entry.end == nil }
+        // Only a pool with `serving` never has to send a call before its arguments have come.
+        let isDeferred = serving != nil && arguments.call.waitsForPool
+        let arguments = isDeferred ? arguments : try await arguments.withSharesInserted(for: kind)
+        let encoding = arguments.call.encoding
+        let dependencies = isDeferred ? [] : try await arguments.call.tasks()
+        let isBlocked = isDeferred || dependencies.contains { $0.entry.end == nil }
         if serving == nil, !isOfMap, mustSendAtOnce(isBlocked: isBlocked) {
             let replica = state.withLock { $0.queue.leastBusy() }
             let call = try state.withLock { _ in try replica.call(of: kind, poolRepeats: false) }
@@ -183,7 +186,11 @@ final class PoolDispatcher: Sendable {
             session.poolCallEnded(bytes: bytes)
             throw error
         }
-        if isBlocked { unblock(call, after: dependencies.map(\.entry)) }
+        if isDeferred {
+            Task.detached { await self.complete(call, with: arguments, envelope) }
+        } else if isBlocked {
+            unblock(call, after: dependencies.map(\.entry))
+        }
         let ticket = PoolTicket(pool: self, call: call, firstTask: firstTask)
         return TaskHandle(entry: call.entry, session: session, lease: lease, ticket: ticket)
     }
@@ -208,7 +215,8 @@ final class PoolDispatcher: Sendable {
         if call.isQueued, !call.isOfMap, state.queue.core.isOverLimit {
             state.queue.remove(call)
             if let metrics { outsideLocks { metrics.refusedCalls.increment() } }
-            return .failure(.poolFull(call.kind, limit: serving?.maximumWaiting ?? 0, state.queue.problems))
+            return .failure(
+                .noRoom(for: call.kind, limit: serving?.maximumWaiting ?? 0, state.queue.problems))
         }
         // The callers of the running tasks may never wait for them.
         if call.isQueued, state.queue.core.waitingCount == 1 {
@@ -217,24 +225,6 @@ final class PoolDispatcher: Sendable {
             }
         }
         return .success(call.task?.handle.entry.id)
-    }
-
-    private func unblock(_ call: PooledCall, after needs: [TaskEntry]) {
-        let missing = ClientMutex(needs.count)
-        let ended: TaskEntry.Observer = { [weak self, weak call] _, _ in
-            let isLast = missing.withLock { count in
-                count -= 1
-                return count == 0
-            }
-            guard isLast, let self, let call else { return }
-            update { state, _, now in
-                guard case .blocked = call.place else { return }
-                call.place = .queued
-                let facts = state.queue.facts(of: call)
-                state.queue.core.add(facts, now: now)
-            }
-        }
-        for need in needs { need.whenEnded(ended) }
     }
 
     // MARK: Sending
@@ -353,13 +343,12 @@ final class PoolDispatcher: Sendable {
 }
 
 extension IsthmusError {
-    fileprivate static func poolFull(_ kind: CallKind, limit: Int, _ problems: [String]) -> IsthmusError {
-        var failure = TaskFailure(
+    fileprivate static func noRoom(for kind: CallKind, limit: Int, _ problems: [String]) -> IsthmusError {
+        let failure = TaskFailure(
             task: "", function: kind.call.options.name ?? kind.method, attempt: 0, worker: "",
             detail: "the pool is full, with \(limit) waiting calls (maximumWaiting): try again later, or "
                 + "resize the pool" + problems.map { "; \($0)" }.joined(), output: "")
-        failure.isOfFullPool = true
-        return .refused(failure)
+        return .poolFull(failure)
     }
 
     /// The error of the session, for a call that was not sent.

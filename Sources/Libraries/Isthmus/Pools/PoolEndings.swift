@@ -68,9 +68,14 @@ extension PoolDispatcher {
     ) {
         let setback = end.outcome.flatMap { $0.setback(of: task) }
         let hasDied = setback == .lost || setback == .crashed
+        // The scheduler does not say why an actor has not begun a call in time.
+        let hasExpired =
+            end.outcome?.head.reason == .deadlineExceeded && end.outcome?.head.attempt.number == 0
+        let problems = hasExpired ? state.queue.problems : []
         func fail(_ call: PooledCall) {
             guard !call.isOver else { return }
             call.lastTask = task.handle
+            if !problems.isEmpty { return finish(call, call.expiry(with: problems), &state, &effects) }
             // The crash that has ended the actor says more than its end.
             let loss = setback == .unserved ? call.loss : nil
             finish(call, loss.map { .outcome($0) } ?? end, &state, &effects)

@@ -34,10 +34,7 @@ extension PoolDispatcher {
                     state.firstDeadline, max(call.deadline, now + Limits.directReportDelay))
                 continue
             }
-            let words =
-                "had not ended when its deadline of \(call.kind.options.deadline?.shown ?? "") passed"
-                + state.queue.problems.map { "; \($0)" }.joined()
-            abandon(call, call.end(.timedOut, .deadlineExceeded, words), &state, &effects)
+            abandon(call, call.expiry(with: state.queue.problems), &state, &effects)
         }
     }
 
@@ -120,8 +117,7 @@ extension PoolTicket {
         }
         // A part of a batch is the value of no task yet.
         let value = try NeutralEncoding(payload: try outcome.neutralValue(of: call.entry))
-        return try await pool.session.submit(
-            .python("isthmus_bridge.tasks.calls:put"), TaskOptions(), value, dependencies: [], isValue: true,
-            lease: handle.lease)
+        let identity = try CheckedCall(.python("isthmus_bridge.tasks.calls:put"), TaskOptions())
+        return try pool.session.post(overdrawing: identity, value, isValue: true, lease: handle.lease)
     }
 }

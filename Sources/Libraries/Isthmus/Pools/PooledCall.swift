@@ -49,8 +49,6 @@ final class PooledCall: @unchecked Sendable {
         let dependencies: [TaskHandle]
     }
 
-    private static let numbers = Atomic<UInt64>(0)
-
     let id: Int
     let kind: CallKind
     /// What its callers wait for. Its id is of no session, so the session ignores requests about it.
@@ -77,12 +75,11 @@ final class PooledCall: @unchecked Sendable {
     var loss: ReceivedOutcome?
 
     init(_ kind: CallKind, _ request: Request, bytes: Int, isOfMap: Bool, hasServing: Bool, now: Instant) {
-        let number = Self.numbers.add(1, ordering: .relaxed).newValue
-        entry = TaskEntry(id: TaskID(session: SessionID(0), sequence: number), kind.call)
+        entry = TaskEntry(id: .placeholder(), kind.call)
         (self.kind, self.request, self.bytes, self.isOfMap, since) = (kind, request, bytes, isOfMap, now)
         hasLists = request.rows?.areLists == true
         deadline = kind.options.deadline.map { now + Interval($0) } ?? .distantFuture
-        id = Int(number)
+        id = Int(entry.id.sequence)
         let options = kind.call.options
         isRepeatable = hasServing && options.isIdempotent && options.retries.count == 0 && !options.isStream
     }
@@ -91,6 +88,12 @@ final class PooledCall: @unchecked Sendable {
     var isOver: Bool { if case .over = place { true } else { false } }
     var task: PoolTask? { if case .sent(let task) = place { task } else { nil } }
     var isStream: Bool { kind.call.options.isStream }
+
+    /// The end of a call whose deadline has passed, with the reasons why members take no calls.
+    func expiry(with problems: [String]) -> TaskEnd {
+        let words = "had not ended when its deadline of \(kind.options.deadline?.shown ?? "") passed"
+        return end(.timedOut, .deadlineExceeded, ([words] + problems).joined(separator: "; "))
+    }
 
     /// The end of a call that the pool itself has ended.
     func end(_ status: OutcomeStatus, _ reason: OutcomeReason, _ what: String) -> TaskEnd {
@@ -152,6 +155,15 @@ struct PoolTicket: Sendable {
         } onCancel: {
             reader.give(nil)
         }
+    }
+}
+
+private let placeholderNumbers = Atomic<UInt64>(0)
+
+extension TaskID {
+    /// A new id of no session, for a call that is no task yet.
+    static func placeholder() -> TaskID {
+        TaskID(session: SessionID(0), sequence: placeholderNumbers.add(1, ordering: .relaxed).newValue)
     }
 }
 

@@ -11,8 +11,6 @@ import Wire
 extension Limits {
     /// An actor whose constructor has failed so often in a row cannot load.
     fileprivate static let poolFailedStartsMax = 3
-    /// How often a pool asks a scheduler of an earlier release about each actor.
-    fileprivate static let poolFindInterval = Duration.milliseconds(250)
 }
 
 /// What the scheduler says of an actor.
@@ -23,8 +21,6 @@ struct ActorReport: Sendable {
     private(set) var why = "is starting; the cluster's log has its failures"
     /// How often in a row its constructor has failed.
     private(set) var failedStarts = 0
-    /// Whether it has started after the client has sent other files, and has not answered a probe since.
-    fileprivate var isBehindClient = false
     /// The checksums in its last answer to a probe. Only a change is worth a warning.
     fileprivate var modules: [NeutralPair] = []
 
@@ -78,45 +74,29 @@ extension PoolMembership {
         let endpoint = ServiceEndpoint(dispatcher.session, "actors", replica.actor.id, isOfTasks: false)
         Task.detached { [weak self, weak replica] in
             var known: ServiceArguments = [:]
-            var mustPoll = false
-            var isFirst = true
             var lastRestarts: NeutralValue?
-            while true {
-                do {
-                    let row = try await endpoint.call(mustPoll ? "find" : "watch", mustPoll ? [:] : known)
-                        .value
+            do {
+                while true {
+                    let row = try await endpoint.call("watch", known).value
                     guard let self, let replica else { return }
-                    if row != .null, isFirst || row["restarts"] != lastRestarts {
-                        self.noteStart(of: replica, isFirst: isFirst, schedulerIsOld: mustPoll)
+                    if row != .null, let lastRestarts, row["restarts"] != lastRestarts {
+                        self.noteRestart(of: replica)
                     }
                     await self.take(row, of: replica)
                     if row == .null { return }
-                    isFirst = false
                     lastRestarts = row["restarts"]
                     known = ["state": row["state"], "restarts": row["restarts"]]
-                } catch is ServiceError where !mustPoll {
-                    // A scheduler before 0.5.0 lacks the verb.
-                    mustPoll = true
-                    continue
-                } catch {
-                    if let error = error as? IsthmusError { self?.lose(replica, error) }
-                    return
                 }
-                // Nobody cancels this Swift task.
-                if mustPoll { try? await Task.sleep(for: Limits.poolFindInterval) }
+            } catch {
+                if let error = error as? IsthmusError { self?.lose(replica, error) }
             }
         }
     }
 
     /// Warns if the new process of an actor may have other code than its version, and no probe will tell.
-    private func noteStart(of replica: Replica, isFirst: Bool, schedulerIsOld: Bool) {
-        guard replica.version.constructor.kind == .python else { return }
-        let own = replica.version.code
-        let isBehind = !own.files.isEmpty && client.settings.shipment.code.restart != own.restart
-        dispatcher.update { _, _, _ in replica.report.isBehindClient = isBehind && !schedulerIsOld }
-        if isBehind, schedulerIsOld { dispatcher.warnOfEarlierRelease(replica) }
+    private func noteRestart(of replica: Replica) {
         // The probes of a detached client would be tasks of its batch, so it sends them only on request.
-        guard dispatcher.session.isDetached, !isFirst else { return }
+        guard replica.version.constructor.kind == .python, dispatcher.session.isDetached else { return }
         dispatcher.session.logger.warning(
             """
             the \(replica.actor) has restarted, and has imported the modules that the client does not ship \
@@ -205,7 +185,7 @@ extension PoolDispatcher {
 
     private func probeEnded(_ entry: TaskEntry, _ end: TaskEnd, of replica: Replica) {
         session.abandon(entry.id)
-        // An executor of an earlier release answers with nothing or an exception, which proves as much.
+        // An exception also proves that the constructor has run, and that the actor is free.
         let isAnswer = end.outcome.map { [.value, .exception].contains($0.head.status) } ?? false
         let answer = try? end.outcome?.neutralValue(of: entry)
         update { state, effects, now in
@@ -214,10 +194,6 @@ extension PoolDispatcher {
                 check(modules, of: replica)
             }
             if replica.isProbed { replica.health = isAnswer ? .ready : .unknown }
-            if isAnswer, replica.report.isBehindClient {
-                replica.report.isBehindClient = false
-                if answer?["modules"] == nil, answer?["missing"] == nil { warnOfEarlierRelease(replica) }
-            }
             if case .refused(let failure)? = end.outcome?.error(of: entry),
                 end.outcome?.head.reason != .limitExceeded
             {
@@ -235,19 +211,6 @@ extension PoolDispatcher {
             if isAnswer, let waited = end.outcome?.head.waitedMicroseconds {
                 state.queue.core.answered(by: replica.id, after: .microseconds(Int64(waited)), now: now)
             }
-        }
-    }
-
-    fileprivate func warnOfEarlierRelease(_ replica: Replica) {
-        let logger = session.logger
-        let actor = replica.actor.description
-        outsideLocks {
-            logger.warning(
-                """
-                the \(actor) may have other code than its pool, because a scheduler or worker before 0.5.0 \
-                starts each actor with the files that the client has sent last. Upgrade the cluster, or call \
-                `replace`
-                """)
         }
     }
 

@@ -12,7 +12,7 @@ public struct ServingOptions: Hashable, Sendable {
     /// The methods that take batches, each with its largest batch. A caller passes single values. The method
     /// gets a list for each parameter, and returns a list or an array with one result for each element.
     public var batching: [String: Int]
-    /// How many calls may wait for an actor. Further ones throw an error with the code `poolFull` at once.
+    /// How many calls may wait for an actor. Further ones throw `IsthmusError.poolFull` at once.
     /// The calls of a `map` do not count, and wait behind the others.
     /// Nil: no limit besides that of the client's unfinished tasks.
     public var maximumWaiting: Int?

@@ -6,6 +6,8 @@ import Wire
 struct SessionPools {
     fileprivate(set) var busy: [ObjectIdentifier: PoolDispatcher] = [:]
     fileprivate(set) var openCalls = 0
+    /// The tasks that wait for answers of pools. They count among the open calls.
+    fileprivate var deferred: [TaskID: DeferredTask] = [:]
     /// The unfinished probes, for which nobody has to wait.
     var probes = 0
     fileprivate var due = Instant.distantFuture
@@ -45,6 +47,26 @@ extension ClientSession {
             dependencies.map { $0.entry.id }, isValue: false, parent: nil, observer: observer,
             directLimits: isBatch ? .batch : .call)
     }
+
+    /// Submits an ordinary task on behalf of a call that holds credit. This neither waits for further credit,
+    /// which such calls may all hold, nor fails while the client is closing.
+    func post(
+        overdrawing call: CheckedCall, _ arguments: NeutralEncoding, after envelope: [UInt8] = [],
+        _ dependencies: [TaskHandle] = [], isValue: Bool = false, lease: SessionLease
+    ) throws(IsthmusError) -> TaskHandle {
+        let counted = min(envelope.count + arguments.count, Limits.countedPayloadBytesMax)
+        state.withLock { $0.credit.overdraw(counted) }
+        // Their values must not be released before the scheduler knows that this task needs them.
+        defer { withExtendedLifetime(dependencies) {} }
+        let (entry, _) = try post(
+            call, OutgoingPayload(arguments, after: envelope, isLocal: isLocal), counted: counted,
+            dependencies.map { $0.entry.id }, isValue: isValue)
+        return TaskHandle(entry: entry, session: self, lease: lease)
+    }
+
+    func remember(_ task: DeferredTask) { state.withLock { $0.pools.deferred[task.entry.id] = task } }
+    func forget(_ task: DeferredTask) { state.withLock { $0.pools.deferred[task.entry.id] = nil } }
+    var deferredTasks: [DeferredTask] { state.withLock { Array($0.pools.deferred.values) } }
 
     /// False only for a task that is unfinished, and whose start was not reported.
     func hasStarted(_ task: TaskID) -> Bool {

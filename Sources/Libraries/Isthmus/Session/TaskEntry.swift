@@ -148,29 +148,40 @@ final class TaskHandle: Sendable {
     let lease: SessionLease
     /// Nil unless it stands for a call of a pool, whose entry is that of no task.
     let ticket: PoolTicket?
+    /// Nil unless it stands for a task that is submitted later. Its entry is that of no task either.
+    let deferred: DeferredTask?
 
-    init(entry: TaskEntry, session: ClientSession, lease: SessionLease, ticket: PoolTicket? = nil) {
+    init(
+        entry: TaskEntry, session: ClientSession, lease: SessionLease, ticket: PoolTicket? = nil,
+        deferred: DeferredTask? = nil
+    ) {
         self.ticket = ticket
+        self.deferred = deferred
         self.entry = entry
         self.session = session
         self.lease = lease
     }
 
     deinit {
-        guard ticket == nil else { return }
+        guard ticket == nil, deferred == nil else { return }
         outsideLocks { [session, id = entry.id] in session.abandon(id) }
     }
 
-    /// The id of its task; nil while a call of a pool has none.
-    var task: TaskID? { if let ticket { ticket.task } else { entry.id } }
+    /// The id of its task; nil while a call of a pool or a deferred task has none.
+    var task: TaskID? {
+        if let deferred { return deferred.task?.entry.id }
+        return if let ticket { ticket.task } else { entry.id }
+    }
 
     /// The handle that stands for this one as an argument.
     nonisolated(nonsending) func dependency() async throws -> TaskHandle {
+        if let deferred { return try await deferred.dependency() }
         guard let ticket else { return self }
         return try await ticket.dependency(of: self)
     }
 
     func cancel(running: Bool) {
+        if let deferred { return deferred.cancel(running: running) }
         guard let ticket else { return session.cancel(entry.id, running: running) }
         ticket.pool.cancel(ticket.call, running: running)
     }
@@ -197,12 +208,11 @@ final class TaskHandle: Sendable {
     /// Suspends until the task has ended and its value has arrived. Requests the value if it is large.
     nonisolated(nonsending) func value() async -> TaskEnd {
         if let value = await directValue() { return value }
-        guard let ticket else { return await valueFromScheduler() }
+        if ticket == nil, deferred == nil { return await valueFromScheduler() }
         let end = await end()
-        guard end.lacksValue, let task = ticket.pool.state.withLock({ _ in ticket.call.lastTask }) else {
-            return end
-        }
-        return await task.valueFromScheduler()
+        guard end.lacksValue else { return end }
+        let task = deferred?.task ?? ticket?.pool.state.withLock { _ in ticket?.call.lastTask }
+        return await task?.valueFromScheduler() ?? end
     }
 
     /// The end of a direct call whose answer comes within a moment; otherwise nil.
@@ -240,6 +250,7 @@ final class TaskHandle: Sendable {
         // Before the cancel request is sent, so that the cluster's answer cannot arrive first.
         waiter.give(.interrupted)
         if entry.isAttached || session.isDetached || entry.isAwaited { return }
+        if let deferred { return deferred.cancel(running: true) }
         guard let ticket else { return session.giveUp(entry.id) }
         ticket.pool.cancel(ticket.call, running: true, givesUp: true)
     }

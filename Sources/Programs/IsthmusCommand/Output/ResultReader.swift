@@ -84,6 +84,7 @@ struct ResultReader {
                 switch error {
                 case .python(let exception): "\(exception.type): \(exception.message)"
                 case .swift(let failure): "\(failure.type): \(failure.message)"
+                case .commandFailed(let failure): "\(failure.report.type): \(failure.report.message)"
                 default: outcome.detail
                 }
             return

@@ -6,6 +6,25 @@ import Testing
 
 /// The errors that a caller receives. Other tasks are not affected.
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct FailureTests {
+    @Test func `A failed command has its own case, also as a cause`() async throws {
+        let client = try await SharedCluster.client
+        let command = try await client.submit(
+            .command("sh", "-c", "echo sorry >&2; exit 3"), as: CommandResult.self)
+        guard case .commandFailed(let failure)? = try await command.outcome.error else {
+            Issue.record("the command has not failed as a command")
+            return
+        }
+        #expect(failure.status == 3 && failure.standardError.contains("sorry"))
+        #expect(failure.task.task == command.id)
+        let later = try await client.submit(.python("builtins:str"), command, as: String.self)
+        guard case .dependencyFailed(_, let cause)? = try await later.outcome.error else {
+            Issue.record("the later task has run")
+            return
+        }
+        #expect(cause.code == .commandFailed && cause.commandFailure?.status == 3)
+        #expect("\(cause)".contains("exit status 3 from sh"))
+    }
+
     private func error<Value>(of task: RemoteTask<Value>) async -> IsthmusError? {
         do {
             _ = try await task.value
