@@ -89,7 +89,7 @@ import Testing
         try await pool.ready()
         let busy = pool.leastBusy
         // Nobody comes to this meeting, so the call ends only when it is cancelled.
-        let typed = Task { try await PythonBinding("meet", [.pass(2)]).value(Int.self, in: busy, nil) }
+        let typed = Task { try await PythonBinding("meet", [.pass(2)]).value(Int.self, at: .init(busy), nil) }
         try await eventually("the call counts") { pool.leastBusy == pool.leastBusy }
         #expect(pool.leastBusy != busy)
         typed.cancel()

@@ -53,7 +53,7 @@ import Testing
     /// Returns the answers to a call, each of which has to begin with `number`.
     private func call(_ pool: ActorPool, _ number: Int, way: Int) async throws -> [[Int]] {
         func bound(_ method: String, _ arguments: [PythonBinding.Argument]) async throws -> [[Int]] {
-            try await PythonBinding(method, arguments).value([[Int]].self, in: pool.anyActor, nil)
+            try await PythonBinding(method, arguments).value([[Int]].self, at: .init(pool.anyActor), nil)
         }
         var answers: [[Int]] = []
         switch way {

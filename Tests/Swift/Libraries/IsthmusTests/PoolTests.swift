@@ -122,7 +122,8 @@ import Testing
         ]
         let single = try await pool.call("double", 10, as: Int.self)
         let typed = Task {
-            try await PythonBinding("double", [.pass([1, 2, 3])]).value([Int].self, in: pool.anyActor, nil)
+            try await PythonBinding("double", [.pass([1, 2, 3])]).value(
+                [Int].self, at: .init(pool.anyActor), nil)
         }
         try await eventually("all wait") { pool.status.waitingCalls == 4 }
         model.create("open")
@@ -144,7 +145,7 @@ import Testing
         let calls = cases.map { numbers, factor in
             Task {
                 try await PythonBinding("scaled", [.pass(numbers), .pass(factor)])
-                    .value([Int].self, in: pool.anyActor, nil)
+                    .value([Int].self, at: .init(pool.anyActor), nil)
             }
         }
         try await eventually("all wait") { pool.status.waitingCalls == 4 }

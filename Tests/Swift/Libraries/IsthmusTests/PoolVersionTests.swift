@@ -219,7 +219,7 @@ import Testing
         let calls = [["a", "b"], ["x", "y"], ["p", "q", "r"]].map { labels in
             Task {
                 try await PythonBinding("choose", [.pass(["aa", "aaa"]), .pass(labels, as: "labels")])
-                    .value([String].self, in: pool.anyActor, nil)
+                    .value([String].self, at: .init(pool.anyActor), nil)
             }
         }
         try await eventually("all wait") { pool.status.waitingCalls == 3 }
