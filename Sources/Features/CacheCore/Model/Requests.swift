@@ -21,7 +21,7 @@ package struct CacheRequest: Sendable {
         /// The reply's number is the nanoseconds that its key has left: `Int64.max` for no limit, and 0 if
         /// the key is missing.
         case timeLeft
-        /// Gives its key the `ttl`, in an eventual cache. The reply's number is 1, or 0 if the key is missing.
+        /// Gives its key the `ttl`, in an eventual cache. The reply's number is 1 if the key exists.
         case renew
 
         package var writes: Bool { [.put, .delete, .swap, .increment, .clear].contains(self) }

@@ -81,10 +81,10 @@ extension HostRig {
         let retried = "it is retryable; attempt 1 has failed, and is retried: OSError: down"
         #expect(try rig.timeOutWaiting(for: "retried") == retried)
 
-        // Their arguments fill the room for tasks, so that the last job gets none.
+        // Their arguments fill the 64 MiB of room for tasks, so that the last job gets none.
         let count = 4 << 20
         let arguments: [UInt8] = [0x91, 0xc6, 0, 0x40, 0, 0] + [UInt8](repeating: 0, count: count)
-        let last = Limits.servedBytesMax / count
+        let last = (64 << 20) / count
         for number in 0...last { try rig.enqueue("\(number)", arguments: arguments) }
         #expect(try rig.status("\(last)", "task") == nil)
         for id in ["0", "\(last)"] {
