@@ -12,7 +12,7 @@ package struct Histogram: Hashable, Sendable {
     /// The extremes; they are infinite while there is no value.
     package private(set) var min = Double.infinity
     package private(set) var max = -Double.infinity
-    /// The same values, more exactly. It lacks those that a process of an older release has counted.
+    /// The same values, more exactly.
     package var sketch = QuantileSketch()
 
     package init(bounds: [Double]) {

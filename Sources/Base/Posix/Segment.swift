@@ -12,7 +12,7 @@ package final class Segment: Sendable {
     /// Nil if the process has no descriptor to spare. It is released after the mapping, and so frees the
     /// memory.
     private let file: SegmentFile?
-    /// Whether its writer may fill it again when nobody holds it. Releases up to 0.4.0 refuse such a segment.
+    /// Whether its writer may fill it again when nobody holds it.
     package let isReusable: Bool
 
     /// Copies the bytes. Throws if the process is short of memory or descriptors.

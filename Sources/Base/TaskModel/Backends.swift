@@ -42,6 +42,6 @@ package struct BackendChoice: Hashable, Sendable, BitwiseCopyable {
     package static let native = BackendChoice(rawValue: 0)
 
     package var backend: UInt8 { rawValue & 15 }
-    /// Nil if a newer scheduler has another reason.
+    /// Nil if the byte is malformed.
     package var reason: BackendReason? { BackendReason(rawValue: rawValue >> 4) }
 }

@@ -196,7 +196,6 @@ package struct UnitReader {
         header.removeAll(keepingCapacity: true)
         guard kind == .segment else {
             unit = (kind, length)
-            // The cache's connections cannot ask whether their peer takes a reusable segment.
             return writer = kind == .value ? try? SegmentWriter(count: length, spares: nil) : nil
         }
         guard let segment = segments.take(count: length) else { throw UnitFault() }

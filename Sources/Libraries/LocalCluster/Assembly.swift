@@ -93,7 +93,6 @@ package struct Assembly {
             process.services + own + backendServices, beforeStop: beforeStop
         ) {
             var line = try await process.readyLine(slots: slots)
-            if isEmbedded { line.finishesJobs = true }
             // The worker of a standby joins only after a takeover. An embedding client needs a leader.
             if !isEmbedded, try await process.scheduler.control.isStandby(waits: workerService != nil) {
                 line.standby = true

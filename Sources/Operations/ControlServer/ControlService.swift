@@ -36,7 +36,9 @@ package final class ControlService<Cluster: ControlledCluster>: Service {
         config.connection.keepalive.clientBehavior = .init(
             minPingIntervalWithoutCalls: .nanoseconds(Limits.controlPingIntervalMin.nanoseconds),
             allowWithoutCalls: true)
-        var interceptors: [ConditionalInterceptor<any ServerInterceptor>] = []
+        var interceptors: [ConditionalInterceptor<any ServerInterceptor>] = [
+            .apply(ProtocolHeader(), to: .all)
+        ]
         let socket: ControlListener.Socket
         switch endpoint {
         case .unix(let path): socket = .unix(descriptor: try Self.listen(path))

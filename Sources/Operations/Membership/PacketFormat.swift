@@ -12,6 +12,7 @@ enum Drop: String, Error, CaseIterable {
 struct PacketHeader {
     static let byteCount = 31
     private static let magic: UInt16 = 0x4749
+    /// It is not the protocol number: a worker has to find a scheduler that refuses it, to learn why.
     private static let version: UInt8 = 1
 
     let cluster: UInt32
@@ -61,7 +62,7 @@ extension Packet {
         return writer.bytes
     }
 
-    /// Bytes after the members are left for later releases.
+    /// Bytes after the members are ignored.
     init(_ header: PacketHeader, body: [UInt8]) throws(Drop) {
         // Safe: bytes have no padding.
         var reader = unsafe ByteReader(body.span.bytes)

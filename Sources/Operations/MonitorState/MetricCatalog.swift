@@ -8,8 +8,6 @@ package enum MetricCatalog {
         package let kind: MetricKind
         package let labels: [String]
         package let help: String
-        /// Three released names do not follow the conventions of Prometheus.
-        let exportedName: String
     }
 
     package static let prefix = "isthmus_"
@@ -22,10 +20,10 @@ package enum MetricCatalog {
             })
 
     private static func entry(
-        _ kind: MetricKind, _ name: String, _ help: String, by labels: String..., suffix: String = ""
+        _ kind: MetricKind, _ name: String, _ help: String, by labels: String...
     ) -> Entry {
         Entry(
-            name: prefix + name, kind: kind, labels: labels, help: help, exportedName: prefix + name + suffix)
+            name: prefix + name, kind: kind, labels: labels, help: help)
     }
 
     private static let tasks: [Entry] = [
@@ -98,9 +96,9 @@ package enum MetricCatalog {
         entry(
             .gauge, "worker_executor_peak_bytes", "The highest peak of an executor's memory.", by: "worker"),
         entry(.gauge, "disk_used_ratio", "Share in use of the disk for spilling or the journal.", by: "node"),
-        entry(.counter, "worker_attempts_finished", "Attempts of this process's worker.", suffix: "_total"),
-        entry(.counter, "worker_executors_lost", "Executors lost by this process.", suffix: "_total"),
-        entry(.histogram, "worker_executor_start", "Time to start an executor.", suffix: "_seconds"),
+        entry(.counter, "worker_attempts_finished_total", "Attempts of this process's worker."),
+        entry(.counter, "worker_executors_lost_total", "Executors lost by this process."),
+        entry(.histogram, "worker_executor_start_seconds", "Time to start an executor."),
     ]
 
     private static let backends: [Entry] = [

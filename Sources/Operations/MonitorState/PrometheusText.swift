@@ -7,10 +7,9 @@ package enum PrometheusText {
     /// The names of metrics and labels must be valid already. The values of labels may be any text.
     package static func render(_ metrics: [Metric]) -> String {
         var text = ""
-        for (key, family) in Dictionary(grouping: metrics, by: \.key.name).sorted(by: { $0.key < $1.key }) {
-            let known = MetricCatalog.entries[key]
+        for (name, family) in Dictionary(grouping: metrics, by: \.key.name).sorted(by: { $0.key < $1.key }) {
+            let known = MetricCatalog.entries[name]
             let kind = family[0].value.kind
-            let name = known?.exportedName ?? key
             text += "# HELP \(name) \(known?.help ?? "Recorded by tasks or clients.")\n"
             text += "# TYPE \(name) \(kind.rawValue)\n"
             let series = family.filter { $0.value.kind == kind }.map { (labels(of: $0.key), $0.value) }

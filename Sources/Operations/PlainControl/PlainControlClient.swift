@@ -57,6 +57,6 @@ package struct PlainControlClient: Sendable {
             throw .failed("the cluster at \(path) cannot be asked: \(error)")
         }
         guard let response else { throw .stopped }
-        return try PlainMessage<Answer>.body(of: response)
+        return try PlainMessage<Answer>.body(of: response, from: "the cluster", to: "this command")
     }
 }

@@ -60,7 +60,9 @@ package final class PlainControlService: Service {
             }
             let response: [UInt8]
             do {
-                response = try await answer(try PlainMessage<PlainQuestion>.body(of: request))
+                let question = try PlainMessage<PlainQuestion>.body(
+                    of: request, from: "the command", to: "the cluster")
+                response = try await answer(question)
             } catch {
                 response = try PlainMessage<Bool>(error: error as? ControlError ?? .failed("\(error)")).line()
             }

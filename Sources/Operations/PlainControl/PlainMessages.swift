@@ -32,12 +32,9 @@ enum PlainQuestion: Codable, Sendable {
     case call(service: String, verb: String, name: String, arguments: Data)
 }
 
-/// What every message has, so that two releases can always tell that they differ.
+/// What every message has, so that two releases can always tell that they differ. Its keys never change.
 struct PlainHeader: Codable, Sendable {
-    /// It grows with each change that an earlier release could not read, or would misread.
-    static let presentFormat = 1
-
-    var format = presentFormat
+    var format = UInt64(ProtocolVersion.current)
     var release = ProductVersion.text
 }
 
@@ -57,20 +54,23 @@ struct PlainMessage<Body: Codable & Sendable>: Codable, Sendable {
         return try encoder.encode(self) + [UInt8(ascii: "\n")]
     }
 
+    /// `sender` and `receiver` name the two processes, in case their protocol numbers differ.
     /// - Throws: the error that the message has, or why it cannot be read.
-    static func body(of line: [UInt8]) throws(ControlError) -> Body {
+    static func body(of line: [UInt8], from sender: String, to receiver: String) throws(ControlError) -> Body
+    {
         let decoder = JSONDecoder()
         decoder.nonConformingFloatDecodingStrategy = .convertFromString(
             positiveInfinity: "Infinity", negativeInfinity: "-Infinity", nan: "NaN")
         guard let header = try? decoder.decode(Opening.self, from: Data(line)).header else {
             throw .failed("the message is not one of the command isthmus or of an embedded cluster")
         }
-        guard header.format == PlainHeader.presentFormat,
-            let message = try? decoder.decode(Self.self, from: Data(line))
-        else {
+        guard header.format == ProtocolVersion.current else {
             throw .failed(
-                "Isthmus \(ProductVersion.text) cannot read this message of Isthmus \(header.release): use "
-                    + "the command of the release with which the program was built")
+                ProtocolVersion.mismatch(
+                    sender, speaks: header.format, release: header.release, own: receiver))
+        }
+        guard let message = try? decoder.decode(Self.self, from: Data(line)) else {
+            throw .failed("the message of \(sender) cannot be read")
         }
         guard let body = message.body else { throw message.error ?? .failed("the message is empty") }
         return body

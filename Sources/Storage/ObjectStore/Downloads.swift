@@ -70,7 +70,7 @@ extension LocalStore {
     private func chunkAddress(for download: Download) -> Address? {
         guard let port = download.offer.sealed?.port else { return nil }
         if download.holder == .scheduler { return schedulerHost.map { .tcp(host: $0, port: port) } }
-        guard case .tcp(let host, _) = try? Address(download.offer.endpoint?.address ?? "") else {
+        guard case .tcp(let host, _) = try? Address(download.offer.address ?? "") else {
             return nil
         }
         return .tcp(host: host, port: port)

@@ -34,13 +34,12 @@ extension LocalStore {
         uploads.append(upload)
         let isShared = transfer.isShared && upload.parts.count <= Limits.attachmentsPerRecordMax
         if !isShared, !Transfer.isOfClient(transfer.number) { listenForNeighbour(upload) }
-        var (endpoint, sealed): (StoreEndpoint?, SealedOffer?) = (nil, nil)
+        var address: String?
+        var sealed: SealedOffer?
         if !transfer.isShared, let chunkAddress, case .tcp(_, let number) = chunkAddress {
             let key = ChunkPort.newKey()
             sealed = SealedOffer(port: number, key: key)
-            if !isOfScheduler {
-                endpoint = StoreEndpoint(address: "\(chunkAddress)", key: StoreEndpoint.noKey)
-            }
+            if !isOfScheduler { address = "\(chunkAddress)" }
             upload.direct = port.map {
                 OutgoingChunks(
                     upload.parts, number: transfer.number, key: key, at: $0, connectingTo: nil, now: now)
@@ -48,7 +47,7 @@ extension LocalStore {
         }
         let offer = TransferOffer(
             transfer: transfer.number, object: transfer.object, permit: upload.permit, layout: value.layout,
-            endpoint: endpoint, sealed: sealed)
+            address: address, sealed: sealed)
         send(.relayed(transfer.receiver, .offer(offer)), isShared ? upload.parts : [])
         if isShared { totals.sentBytes += value.byteCount }
     }

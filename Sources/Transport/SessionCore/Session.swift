@@ -107,14 +107,13 @@ package struct Session: ~Copyable {
         case .connectionLost: loseConnection(now, &actions)
         case .peerProcessEnded: policy.lease = .zero
         case .spared(let end): sparedUntil = end
-        case .helloReceived(let epoch, let received, let lowest, let highest):
-            hello(epoch, received, lowest, highest, now, &actions)
+        case .helloReceived(let epoch, let received): hello(epoch, received, now, &actions)
         case .granted: grant(now, &actions)
         case .addressesReplaced(let count): search.restart(addresses: count)
         case .termsReceived(let heartbeat, let lease, let silence, let isDurable):
             adoptTerms(heartbeat, lease, silence, isDurable)
-        case .welcomeReceived(let epoch, let received, let version, let begun):
-            welcome(epoch, received, version, begun, now, &actions)
+        case .welcomeReceived(let epoch, let received, let begun):
+            welcome(epoch, received, begun, now, &actions)
         case .refusalReceived(let hello): refusal(hello, now, &actions)
         case .notLeader(let isEpochOld): notLeader(isEpochOld, now, &actions)
         case .frameClosed(let bytes): frameClosed(bytes, now, &actions)

@@ -12,7 +12,7 @@ package enum SessionEvent: Hashable, Sendable, BitwiseCopyable {
     /// Accepting side: the network may be down, so the lease does not expire before this time.
     case spared(until: Instant)
     /// Accepting side: a hello for this session arrived, with these fields.
-    case helloReceived(epoch: Epoch, received: UInt64, lowest: UInt16, highest: UInt16)
+    case helloReceived(epoch: Epoch, received: UInt64)
     /// Accepting side: the owner accepts the session, in answer to `ask`.
     case granted
     /// Connecting side: what a welcome says about times and durability. `welcomeReceived` follows. The peer
@@ -21,7 +21,7 @@ package enum SessionEvent: Hashable, Sendable, BitwiseCopyable {
     /// Connecting side: the owner has another list of addresses, and connects to its first one now.
     case addressesReplaced(count: Int)
     /// Connecting side: a welcome arrived. For `begun`, see `Session.begun`.
-    case welcomeReceived(epoch: Epoch, received: UInt64, version: UInt16, begun: UInt64)
+    case welcomeReceived(epoch: Epoch, received: UInt64, begun: UInt64)
     /// Connecting side: a refusal arrived. If `hello` is true, the peer only does not recognise this
     /// connection and asks for a new hello; otherwise the session is refused for good.
     case refusalReceived(hello: Bool)
@@ -73,8 +73,6 @@ package enum SessionAction: Hashable, Sendable, BitwiseCopyable {
 
 /// Why a session is refused: the accepting side refuses a hello, or either side refuses a frame.
 package enum SessionFault: Hashable, Sendable, BitwiseCopyable {
-    /// The peers have no protocol version in common.
-    case version
     /// The session is unknown here, or frames that the peer lacks are no longer kept.
     case session
     /// The peer has seen a newer leader than this one.

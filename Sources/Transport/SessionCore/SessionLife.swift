@@ -32,15 +32,10 @@ extension Session {
     }
 
     mutating func welcome(
-        _ epoch: Epoch, _ received: UInt64, _ version: UInt16, _ begun: UInt64, _ now: Instant,
+        _ epoch: Epoch, _ received: UInt64, _ begun: UInt64, _ now: Instant,
         _ actions: inout [SessionAction]
     ) {
         guard case .greeting = phase, epoch >= self.epoch else { return }
-        guard version >= policy.lowestVersion, version <= policy.highestVersion else {
-            actions.append(.sendGoodbye)
-            actions.append(.disconnect)
-            return end(.refused, &actions)
-        }
         search.found(isEstablished: !wasEstablished || begun == self.begun)
         if search.isDurable, wasEstablished, begun != self.begun { return meetNewLeader(epoch, &actions) }
         // A peer that has dropped the session would treat resent frames as new, and might start a task
@@ -99,13 +94,10 @@ extension Session {
     // MARK: Accepting side
 
     mutating func hello(
-        _ epoch: Epoch, _ received: UInt64, _ lowest: UInt16, _ highest: UInt16, _ now: Instant,
+        _ epoch: Epoch, _ received: UInt64, _ now: Instant,
         _ actions: inout [SessionAction]
     ) {
         precondition(side == .accepting, "only who accepts is greeted")
-        guard lowest <= policy.highestVersion, highest >= policy.lowestVersion else {
-            return refuse(.version, .refused, &actions)
-        }
         guard epoch <= self.epoch else { return refuse(.epoch, .refused, &actions) }
         lastHeard = max(lastHeard, now)
         switch phase {

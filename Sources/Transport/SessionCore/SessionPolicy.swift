@@ -3,8 +3,6 @@
 package import TaskModel
 
 package struct SessionPolicy: Hashable, Sendable, BitwiseCopyable {
-    package var lowestVersion: UInt16 = 1
-    package var highestVersion: UInt16 = 1
     /// The longest time without sending a frame to the peer.
     package var heartbeat = Limits.heartbeatInterval
     /// The longest time without receiving a frame from the peer.

@@ -21,8 +21,6 @@ package final class ExecutorChannel: Sendable {
         var running: Running?
         var hosting: Hosting?
         var direct: DirectCalls?
-        /// Whether the worker knows direct calls.
-        var mayListen = false
         var cpu = CpuMeter()
         /// The values that the runner passes on to following attempts.
         var recent = RecentValues()
@@ -74,7 +72,6 @@ package final class ExecutorChannel: Sendable {
     let directDescriptor = Atomic<Int32>(-1)
     /// Whether the runner was last woken by a caller.
     let hasDirectWork = Atomic<Bool>(false)
-    private let takesMetrics = Atomic<Bool>(false)
     private let detached = Atomic<Bool>(false)
     let whenAbandoned: @Sendable () -> Void
 
@@ -91,7 +88,7 @@ package final class ExecutorChannel: Sendable {
             throw ExecutorError(
                 "descriptor \(socket) is no socket to a worker, which starts executors: \(error)")
         }
-        // Only a worker that takes reusable segments raises this.
+        // The worker raises this with `spareLimit`.
         Self.limitSpareSegments(to: 0)
         self.whenAbandoned = whenAbandoned
         captured = [CapturedStream(1, .standardOutput), CapturedStream(2, .standardError)].compactMap { $0 }
@@ -107,11 +104,9 @@ package final class ExecutorChannel: Sendable {
                     let greeting = try Greeting(decoding: record)
                     try state.withLock { state throws(any Error) in
                         state.input = input.take()
-                        state.mayListen = greeting.takesDirectCalls
                         // The same read may have received work as well.
                         try absorb(&state)
                     }
-                    takesMetrics.store(greeting.takesMetrics, ordering: .relaxed)
                     worker.store(greeting.worker.rawValue, ordering: .relaxed)
                     busySince.store(MonotonicClock.now.nanoseconds, ordering: .relaxed)
                     _ = try OSThread(name: "watcher", stackBytes: 256 << 10) { self.watch() }
@@ -121,17 +116,19 @@ package final class ExecutorChannel: Sendable {
                     throw ExecutorError("the worker closed the socket")
                 }
             }
+        } catch let error as ExecutorError {
+            throw error
         } catch {
             throw ExecutorError("no greeting from the worker: \(error)")
         }
     }
 
     /// Reports that this executor can run tasks. `fields` are described in docs/internals/wire-protocol.md;
-    /// `wire`, `pid` and `reusable` are added.
+    /// `wire`, `release` and `pid` are added.
     package func ready(_ fields: [Field]) {
         let all = [
-            Field("wire", .unsigned(UInt64(FrameHeader.version))), Field("pid", .unsigned(ownProcessID())),
-            Field("reusable", .flag(true)),
+            Field("wire", .unsigned(UInt64(ProtocolVersion.current))), ProtocolVersion.releaseField,
+            Field("pid", .unsigned(ownProcessID())),
         ]
         output.withLock {
             $0.record(.ready) { writer in
@@ -145,7 +142,7 @@ package final class ExecutorChannel: Sendable {
 
     /// Sends a report of users' metrics. Any thread may call it.
     package func report(metrics: [UInt8]) {
-        guard takesMetrics.load(ordering: .relaxed), !detached.load(ordering: .relaxed) else { return }
+        guard !detached.load(ordering: .relaxed) else { return }
         output.withLock { $0.report(Field("metrics", .bytes(metrics))) }
         flush()
     }
@@ -214,26 +211,23 @@ extension Greeting {
         guard record.type == .greeting else {
             throw ExecutorError("a record \(record.type) before the greeting")
         }
+        let fields: [Field]
         do {
             var reader = unsafe ByteReader(record.body.span.bytes)
             let count = try reader.uint32("number of fields")
             try reader.skip(4, "zero")
-            let fields = try reader.fields(count: count)
-            wire = fields["wire"]?.unsigned ?? 0
-            worker = SessionID(fields["worker"]?.unsigned ?? 0)
-            bridge = fields["bridge"]?.string ?? ""
-            takesMetrics = fields["metrics"]?.flag ?? false
-            takesDirectCalls = fields["direct"]?.flag ?? false
-            memoryBytesMax = fields["memory_max"]?.unsigned ?? 0
+            fields = try reader.fields(count: count)
         } catch {
             throw ExecutorError("the greeting cannot be read: \(error)")
         }
-        guard wire == UInt64(FrameHeader.version) else {
+        let spoken = fields["wire"]?.unsigned ?? 0
+        guard spoken == ProtocolVersion.current else {
             throw ExecutorError(
-                """
-                the worker speaks wire version \(wire), this executor \(FrameHeader.version): isthmus and \
-                isthmus-executor are of different builds; install them together
-                """)
+                ProtocolVersion.mismatch(
+                    "the worker", speaks: spoken, release: fields["release"]?.string, own: "its executor"))
         }
+        worker = SessionID(fields["worker"]?.unsigned ?? 0)
+        bridge = fields["bridge"]?.string ?? ""
+        memoryBytesMax = fields["memory_max"]?.unsigned ?? 0
     }
 }

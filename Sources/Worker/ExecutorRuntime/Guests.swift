@@ -80,7 +80,7 @@ extension ExecutorChannel {
             let isEnding = running.stop.take() != nil
             state.hosting = Hosting(host: running, isSerial: serially, isEnding: isEnding)
             state.running = serially ? nil : running
-            if running.isActor, state.mayListen { listenForDirectCalls(to: running.attempt, &state) }
+            if running.isActor { listenForDirectCalls(to: running.attempt, &state) }
             announceGuests(&state)
             return running.attempt
         }

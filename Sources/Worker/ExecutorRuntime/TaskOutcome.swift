@@ -48,15 +48,11 @@ package enum StopReason: UInt8, Sendable, BitwiseCopyable {
 
 /// The worker's first message to an executor.
 package struct Greeting: Sendable {
-    package let wire: UInt64
     package let worker: SessionID
     /// The folder of `isthmus_bridge`.
     package let bridge: String
     /// The resident memory that the executor may use, in bytes; 0 for no limit.
     package let memoryBytesMax: UInt64
-    /// Whether the worker passes metrics on. An older one would take them for a violation of the protocol.
-    package let takesMetrics: Bool
-    let takesDirectCalls: Bool
 }
 
 /// The socket failed, or the worker violated the protocol.

@@ -1,6 +1,8 @@
 internal import CPython
 package import ExecutorRuntime
 internal import Glibc
+internal import TaskModel
+internal import Wire
 
 /// Runs the Python interpreter of one environment in this process, until the process ends.
 package struct PythonExecutor {
@@ -67,6 +69,13 @@ package struct PythonExecutor {
             module = module_from_spec(spec)
             sys.modules['isthmus_bridge'] = module
             spec.loader.exec_module(module)
+            import _isthmus
+            _isthmus.PROTOCOL_VERSION = \(ProtocolVersion.current)
+            number = getattr(module, 'PROTOCOL_VERSION', 1)
+            if number != _isthmus.PROTOCOL_VERSION:
+                raise ImportError(
+                    f'{folder} speaks protocol {number}, and the worker speaks protocol '
+                    '\(ProtocolVersion.current) (Isthmus \(ProductVersion.text)): install that release there')
             import os
             if 'ISTHMUS_DRIVES' in os.environ:
                 from isthmus_bridge.drivers import executor

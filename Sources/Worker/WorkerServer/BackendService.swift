@@ -17,7 +17,7 @@ package final class BackendService: Service {
 
     private let address: String
     private let arguments: [String]
-    private let worker: [String]
+    private let python: String
     private let scheduler: String
     private let list: SchedulerList?
     private let logger: Logger
@@ -38,8 +38,9 @@ package final class BackendService: Service {
         address: String, python: String, executor: [String]? = nil, worker: [String], scheduler: String,
         keys: String?, name: String, labels: [String], list: SchedulerList? = nil, logger: Logger
     ) throws(WorkerError) {
-        (self.address, self.worker) = (address, worker)
+        self.address = address
         let environment = try PythonEnvironment.probe(Self.python(in: address) ?? python)
+        self.python = environment.python
         var executor = executor ?? []
         if executor.isEmpty {
             executor = [try WorkerService.locateInstallation(python: environment.python).executor]
@@ -51,6 +52,7 @@ package final class BackendService: Service {
                 "--name", name, "--embedded",
             ]
             + (keys.map { ["--keys", $0] } ?? []) + labels.map { "--label=\($0)" }
+            + worker.map { "--worker-command=\($0)" }
         (self.scheduler, self.list) = (scheduler, list)
         self.logger = logger
     }
@@ -100,7 +102,9 @@ package final class BackendService: Service {
             let (status, lastWords) = try await serve()
             if Task.isCancelled || Task.isShuttingDownGracefully || status == Self.dismissed { return }
             if isFirst, case .code(let code) = status, code != 0 {
-                throw WorkerError("The backend \(address) cannot be offered\(lastWords)")
+                // A package with another protocol number may not even understand its arguments.
+                let why = try PythonEnvironment.protocolMismatch(of: python).map { ": \($0)" } ?? lastWords
+                throw WorkerError("The backend \(address) cannot be offered\(why)")
             }
             isFirst = false
             // A process that ran for a while did not fail to start, so the delay is reset.
@@ -127,9 +131,6 @@ package final class BackendService: Service {
             var output = try BackendOutput(isQuiet: isQuiet)
             let scheduler = list?.current ?? scheduler
             var environment = PythonEnvironment.withoutSecrets()
-            // As an argument, it would end the backend of an earlier release.
-            environment.removeAll { $0.hasPrefix("ISTHMUS_WORKER_COMMAND=") }
-            environment.append("ISTHMUS_WORKER_COMMAND=" + worker.joined(separator: "\n"))
             if let list {
                 environment.removeAll { $0.hasPrefix(ExecutorCommandLine.schedulerVariable) }
                 environment.append("\(ExecutorCommandLine.schedulerVariable)=\(scheduler)")

@@ -46,7 +46,7 @@ final class RunningParts {
     private let mailbox: Mailbox<WorkerCommand>?
     private var started: [any WorkerPart] = []
     private var isDraining = false
-    /// The services that have spoken in this session. Another scheduler may not even know the record.
+    /// The services that have spoken in this session. A message to any other was for an earlier session.
     private var heard: Set<String> = []
 
     init(_ parts: [any WorkerPart], mailbox: Mailbox<WorkerCommand>?) {

@@ -17,7 +17,8 @@ import isthmus
 from isthmus._base import limits
 from isthmus._protocol import wire
 
-MANY = limits.OPTION_SETS_PER_SESSION_MAX + 100
+#: More than `optionSetsPerSessionMax` in Limits.swift.
+MANY = 4_096 + 100
 
 
 @pytest.fixture(scope="module")
@@ -88,15 +89,6 @@ def test_names_that_no_worker_has_are_freed(client):
     assert outbox.defined == {0}
     assert "Swift function misspelt" in str(client.submit(isthmus.swift("misspelt")).exception(WAIT))
     assert client.submit(isthmus.swift("add1"), 1).result(WAIT) == 2
-
-
-def test_a_scheduler_that_forgets_no_options_keeps_its_limit(client, monkeypatch):
-    monkeypatch.setattr(limits, "OPTION_SETS_KEPT_MAX", 2)
-    monkeypatch.setattr(limits, "OPTION_SETS_PER_SESSION_MAX", 5)
-    client._engine.outbox.forgets_options = False
-    with pytest.raises(isthmus.LimitExceeded, match="too old"):
-        requests(client, 5)
-    assert client.submit(lambda: 1).result(WAIT) == 1
 
 
 def test_forgotten_options_survive_snapshots_and_restarts(cluster, monkeypatch):

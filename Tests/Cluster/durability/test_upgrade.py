@@ -1,7 +1,6 @@
 """A scheduler goes on from the journal of another release.
 
-`ISTHMUS_NEXT_BINARY` names the `isthmus` that takes over. By default, `Tests/Support/NextRelease` stands in
-for it.
+`Tests/Support/NextRelease` stands in for the next one.
 """
 
 from __future__ import annotations
@@ -9,62 +8,22 @@ from __future__ import annotations
 import os
 import shutil
 import struct
-import sys
-from pathlib import Path
 
-import cluster_tasks as tasks
 import pytest
-from kit.cluster import BINARY, DEADLINE_SECONDS, RELEASE, Cluster, eventually
-from kit.state import lines, up
+from kit.cluster import DEADLINE_SECONDS, RELEASE, Cluster, eventually
+from kit.state import up
 from write_actors import ACTORS
 from write_journal import JOURNALS
 from write_options import OPTIONS
 from write_services import PREFIXES, SERVICES
 
-import isthmus
-
 STAND_IN = RELEASE / "NextRelease"
-BUILDS = {"old": BINARY, "new": Path(os.environ.get("ISTHMUS_NEXT_BINARY", STAND_IN))}
-
-
-def test_the_next_build_takes_over_while_tasks_run(cluster: Cluster) -> None:
-    folder = cluster.directory
-    gate, log, trace = folder / "gate", folder / "log", folder / "trace"
-    addresses = ",".join(f"ipc://{folder / name}/scheduler.ipc" for name in BUILDS)
-    for name, sign in (("old", "scheduler leads"), ("new", "scheduler listens")):
-        arguments = ("--directory", str(folder / name), "--state", str(folder / "state"))
-        cluster.start(name, "scheduler", *arguments, binary=BUILDS[name])
-        eventually(lambda: sign in cluster.log(name), f"{name} is ready")  # noqa: B023 - called at once
-    for name, binary in BUILDS.items():
-        cluster.start(
-            f"{name}-worker", "worker", "--connect", addresses, "--slots", "2", "--python", sys.executable,
-            "--label", f"build={name}", binary=binary,
-        )  # fmt: skip
-    client = isthmus.Client(addresses, durability="journal")
-    cluster.clients.append(client)
-    workers = [client.options(affinity={"build": name}) for name in BUILDS]
-    running = [worker.submit(tasks.append_and_wait, str(log), str(gate)) for worker in workers]
-    waiting = [client.submit(len, each) for each in running]
-    eventually(lambda: len(lines(log)) == 2, "a task runs on each worker")
-    stream = [client.submit(tasks.slow_append, str(trace), str(n), 0.005) for n in range(300)]
-    stream[20].result(DEADLINE_SECONDS)
-
-    assert "scheduler leads" not in cluster.log("new")
-    cluster.expected_dead.add("old")
-    cluster.processes["old"].terminate()
-    assert cluster.processes["old"].wait(DEADLINE_SECONDS) == 0
-    assert [worker.submit(tasks.double, 2).result(DEADLINE_SECONDS) for worker in workers] == [4, 4]
-    gate.touch()
-    assert [each.result(DEADLINE_SECONDS) for each in waiting] == [4, 4]
-    assert [each.result(DEADLINE_SECONDS) for each in stream] == [str(n) for n in range(300)]
-    assert lines(log) == ["run", "run"]
-    client.shutdown()
 
 
 def test_the_journal_of_the_next_minor_version_is_read(cluster: Cluster) -> None:
     folder, large = cluster.directory, os.urandom(100_000)
     arguments = ("--directory", str(folder), "--state", str(folder / "state"))
-    process = cluster.start("new", "scheduler", *arguments, binary=STAND_IN)
+    process = cluster.start("new", *arguments, binary=STAND_IN)
     eventually(lambda: "scheduler leads" in cluster.log("new"), "the next release leads")
     with cluster.client() as client, client.detached("night") as batch:
         batch.submit(bytes, large)

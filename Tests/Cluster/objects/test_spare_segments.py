@@ -16,15 +16,8 @@ from kit.network import Network
 from kit.stores import MEBIBYTE, block, file_of, number_of, on, start_workers
 
 from isthmus import Client, swift
-from isthmus._transport.spares import spares
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
-
-
-@pytest.fixture(autouse=True)
-def own_spares(monkeypatch: pytest.MonkeyPatch) -> None:
-    """An earlier test may have met a scheduler that takes no reusable segments."""
-    monkeypatch.setattr(spares, "_is_wanted", True)
 
 
 def segments_of(process: int) -> dict[int, int]:

@@ -169,26 +169,6 @@ def test_malformed_messages_do_not_affect_others(cluster: Cluster) -> None:
     assert client.submit(tasks.double, 5).result(60) == 10
 
 
-def test_a_client_with_an_unsupported_wire_version_is_refused(cluster: Cluster) -> None:
-    import struct
-
-    import zmq
-
-    cluster.scheduler()
-    hello = struct.pack("<BBHHBB8sQQQI", 0, 1, 90, 99, 1, 0, b"ISTHMUS\0", 77, 0, 0, 0)
-    context = zmq.Context()
-    with context.socket(zmq.DEALER) as peer:
-        peer.linger = 0
-        peer.connect(cluster.address)
-        peer.send(hello)
-        assert peer.poll(10_000), "the refusal arrives"
-        answer = peer.recv()
-    context.term()
-    assert answer[1] == 3
-    assert b"version" in answer
-    assert b"90" in answer
-
-
 def test_output_is_found_by_task(shared: Cluster, client: isthmus.Client) -> None:
     future = client.submit(tasks.talk, "hello")
     quiet = client.submit(tasks.double, 1)

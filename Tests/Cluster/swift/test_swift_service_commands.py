@@ -133,8 +133,8 @@ def test_the_socket_is_private_and_outlives_wrong_requests(server, variables):
     with socket.socket(socket.AF_UNIX) as silent:
         silent.connect(str(path))
         assert "is not one of the command" in str(exchange(path, "status")["error"])
-        later = {"header": {"format": 2, "release": "9.0"}, "body": {"status": {}}}
-        assert "message of Isthmus 9.0: use the command of the release" in str(exchange(path, later)["error"])
+        later = {"header": {"format": 99, "release": "9.0"}, "body": {"status": {}}}
+        assert "the command speaks protocol 99 (Isthmus 9.0)" in str(exchange(path, later)["error"])
     assert server.ask("count") == "ok 1"
 
 

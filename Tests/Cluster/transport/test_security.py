@@ -20,6 +20,7 @@ from kit.cluster import Cluster, eventually
 from kit.ports import free_port
 
 import isthmus
+from isthmus._protocol import wire
 
 
 @pytest.fixture
@@ -57,15 +58,13 @@ def test_tcp_without_keys_does_not_start(cluster: Cluster) -> None:
 
 def receives_nothing(address: str, configure: object = None) -> bool:
     """Whether a peer that sends a correct hello receives no data."""
-    import struct
-
     context = zmq.Context()
     with context.socket(zmq.DEALER) as peer:
         peer.linger = 0
         if callable(configure):
             configure(peer)
         peer.connect(address)
-        hello = struct.pack("<BBHHBB8sQQQI", 0, 1, 1, 1, 1, 0, b"ISTHMUS\0", 77, 0, 0, 0)
+        hello = wire.encode_handshake(wire.HELLO, 77, 0, 0, b"", 0)
         # If the handshake has failed already, the socket never takes a message again.
         with contextlib.suppress(zmq.Again):
             peer.send(hello, zmq.NOBLOCK)

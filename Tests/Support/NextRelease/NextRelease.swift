@@ -1,9 +1,7 @@
-// Stands in for the next release in the tests of upgrades. It has the scheduler and the worker of this
-// release, and a journal that differs in all the ways that a release may differ without a new major version.
+// Stands in for the next release in the tests of upgrades. It has the scheduler of this release, and a
+// journal that differs in all the ways that a release may differ without a new major version.
 //
-//     NextRelease scheduler --directory DIR --state DIR
-//     NextRelease worker --connect ADDRESSES --slots N --python PATH --label KEY=VALUE
-//     NextRelease version
+//     NextRelease --directory DIR --state DIR
 
 import Logging
 import Posix
@@ -12,7 +10,6 @@ import ServiceLifecycle
 import StateStore
 import TaskModel
 import UnixSignals
-import WorkerServer
 import ZeroMQ
 
 @main
@@ -24,15 +21,9 @@ enum NextRelease {
     }()
 
     static func main() async throws {
-        let service: any Service
-        switch CommandLine.arguments.dropFirst().first {
-        case "scheduler": service = try scheduler()
-        case "worker": service = try worker()
-        case "version": return print("isthmus \(version)")
-        default: fatalError("give scheduler, worker or version")
-        }
         let group = ServiceGroup(
-            services: [service], gracefulShutdownSignals: [.sigterm], logger: Logger(label: "isthmus"))
+            services: [try scheduler()], gracefulShutdownSignals: [.sigterm], logger: Logger(label: "isthmus")
+        )
         try await group.run()
     }
 
@@ -51,16 +42,5 @@ enum NextRelease {
         return SchedulerService(
             configuration: configuration, context: Context(), logger: Logger(label: "scheduler"),
             openStore: { try NextJournal(directory: state) })
-    }
-
-    private static func worker() throws -> WorkerService {
-        let place = try WorkerService.locateInstallation()
-        var configuration = WorkerConfiguration(
-            scheduler: option("--connect"), slots: Int(option("--slots")) ?? 1, python: option("--python"),
-            executor: place.executor, bridge: place.bridge)
-        let label = option("--label").split(separator: "=").map(String.init)
-        configuration.name = version
-        configuration.labels = [label[0]: label[1]]
-        return WorkerService(configuration: configuration, context: nil, logger: Logger(label: "worker"))
     }
 }

@@ -8,6 +8,9 @@ from typing import Any
 
 from typing_extensions import Buffer
 
+PROTOCOL_VERSION: int
+"""The protocol number of the executor and its worker."""
+
 STOP_SIGNAL: int
 """Sent to the main thread when the running task has to stop."""
 

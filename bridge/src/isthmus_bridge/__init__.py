@@ -7,4 +7,7 @@ docs/internals/python-packages.md.
 
 from isthmus_bridge.base import released_names
 
+PROTOCOL_VERSION = 2
+"""Programs of all releases look for it here. See "The protocol number" in docs/internals/wire-protocol.md."""
+
 released_names.install()

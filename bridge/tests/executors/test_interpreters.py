@@ -193,8 +193,8 @@ class TestRefusals:
     def test_another_wire_version_is_named(self, one_python: Path) -> None:
         with driver.Executor(one_python, wire=99) as executor:
             text = executor.failed()
-            assert "wire version 99" in text
-            assert "install them together" in text
+            assert "the worker speaks protocol 99" in text
+            assert "install the same release" in text
 
     def test_the_error_for_missing_cloudpickle_suggests_a_command(
         self, one_python: Path, tmp_path: Path
@@ -217,7 +217,7 @@ class TestRefusals:
 def test_fields_of_the_ready_message(python: Path, library: str) -> None:
     with driver.Executor(python, library) as executor:
         fields = executor.ready()
-        assert fields["wire"] == 1
+        assert fields["wire"] == driver.PROTOCOL_VERSION
         assert fields["pid"] == executor.process.pid
         assert fields["executable"] == str(python)
         assert fields["python_version"].startswith(fields["python"] + ".")

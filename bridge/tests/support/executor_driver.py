@@ -22,6 +22,7 @@ from typing import Any
 
 from kit.cluster import RELEASE
 
+from isthmus_bridge import PROTOCOL_VERSION
 from isthmus_bridge.values import neutral
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -125,7 +126,7 @@ class Executor:
         python: str | Path,
         library: str | None = None,
         *,
-        wire: int = 1,
+        wire: int = PROTOCOL_VERSION,
         env: dict[str, str] | None = None,
         bridge: Path = BRIDGE,
         command: list[str] | None = None,

@@ -17,6 +17,9 @@ from concurrent.futures import (
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+# The modules below name it in their messages.
+__version__ = "0.6.0"
+
 from ._base import backend_check as _backend_check  # noqa: F401 - it has to run before the other modules
 from ._client.current_client import choose_client, current, dask_get, get_client
 from ._session.link.output import show_output
@@ -108,8 +111,6 @@ if TYPE_CHECKING:
     from ._values.command import Command, CommandFailed, CommandResult, command
 
 _register_with_joblib()
-
-__version__ = "0.6.0"
 
 __all__ = [
     "ALL_COMPLETED",

@@ -99,6 +99,8 @@ def _parser() -> argparse.ArgumentParser:
         metavar="KEY=VALUE",
         help="a label of this worker; may be repeated",
     )
+    # One word each of the command that starts the driver worker. `BackendService` gives them.
+    parser.add_argument("--worker-command", action="append", default=[], help=argparse.SUPPRESS)
     return parser
 
 

@@ -313,7 +313,6 @@ class Client(ClosableView):
 
         Tasks that start afterwards run the code that is installed now, whoever has submitted them. Running
         tasks finish, and this does not wait for them. Actors keep their processes, and shipped code stays.
-        Raises `ServiceError` if the scheduler is of an older release.
         """
         from ._services import executors, steps
 

@@ -91,7 +91,6 @@ class ActorRole(NamedTuple):
             "actor_about": self.about,
             "restarts": self.restarts,
             "concurrency": self.concurrency,
-            # An older scheduler refuses it by name.
             **({"actor_unordered": True} if self.is_unordered else {}),
             **({} if self.code is None else {"actor_code": self.code}),
         }
@@ -268,8 +267,7 @@ class TaskOptions:
             "retries": self.retries,
             "idempotent": self.idempotent,
             "replicas": self.replicas,
-            # Without a concurrency they run alike, and not every released scheduler knows "thread".
-            "mode": "process" if self.mode == "thread" and not self.is_concurrent else self.mode,
+            "mode": self.mode,
             "concurrency": self.concurrency if self.is_concurrent else None,
             "name": self.name,
             "priority": self.priority,

@@ -112,8 +112,8 @@ class Scenario:
         elif verb == "lost":
             session.connection_lost(now)
         elif verb == "welcome":
-            received, version = values.get("received", 0), values.get("version", 1)
-            session.welcome_received(epoch, received, version, now, values.get("begun", 1))
+            received = values.get("received", 0)
+            session.welcome_received(epoch, received, now, values.get("begun", 1))
         elif verb == "refusal":
             session.refusal_received("hello" in words, now)
         elif verb == "frame":
@@ -170,7 +170,7 @@ def test_the_fast_path_for_frames_is_equivalent() -> None:
     for session in (told, quick):
         session.opened(0)
         session.decide(0)
-        session.welcome_received(1, 0, 1, 0)
+        session.welcome_received(1, 0, 0)
         session.frame_closed(100, 0)
         session.actions.clear()
     told.data_received(1, 1, 1, 5)

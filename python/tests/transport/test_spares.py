@@ -29,7 +29,7 @@ pytestmark = pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
 def own_spares(monkeypatch: pytest.MonkeyPatch) -> None:
     """Earlier tests may have left segments, or have met a scheduler that takes none. Time does not count."""
     monkeypatch.setattr(limits, "SPARE_SEGMENT_IDLE_SECONDS", 3600)
-    for name, value in (("_kept", []), ("_recent_sizes", []), ("_is_wanted", True)):
+    for name, value in (("_kept", []), ("_recent_sizes", [])):
         monkeypatch.setattr(spares.spares, name, value)
 
 

@@ -42,7 +42,7 @@ from isthmus.options import TaskOptions
         ({"spread": True}, {"spread": True}),
         ({"spread": False}, {}),
         ({"kind": "ml"}, {"kind": "ml"}),
-        ({"mode": "thread"}, {"mode": "process"}),
+        ({"mode": "thread"}, {"mode": "thread"}),
         ({"backend": "ray", "fallback": False}, {"backend": "ray", "fallback": False}),
     ],
 )

@@ -1,4 +1,4 @@
-"""The code of an outcome chooses the exception, and its wording only does for outcomes of older releases."""
+"""The code of an outcome chooses the exception, and its wording does not."""
 
 from __future__ import annotations
 
@@ -20,8 +20,7 @@ from isthmus_bridge.values import neutral
 
 WAIT = 30.0
 ROOT = Path(__file__).resolve().parents[3]
-BY_WORDING = outcomes._code_by_released_wording
-#: These say that nothing special has happened, which older releases say by the absence of certain words.
+#: These say that nothing special has happened.
 USUAL = {"dependency_failed", "executor_died"}
 
 
@@ -32,9 +31,8 @@ def client():
 
 
 @pytest.fixture
-def runner(monkeypatch):
-    """A class for actors. Meanwhile, the client cannot read any wording."""
-    monkeypatch.setattr(outcomes, "_code_by_released_wording", lambda _: "")
+def runner():
+    """A class for actors."""
 
     class Runner:
         def run(self, function, *args):
@@ -44,11 +42,9 @@ def runner(monkeypatch):
 
 
 def check(future, kind, code):
-    """The outcome has the code, and a released client gathers the same from its wording."""
     assert type(future.exception(WAIT)) is kind
     head = future._head.head
     assert outcomes.code_of(head) == code
-    assert BY_WORDING(head) == ("" if code in USUAL else code)
 
 
 def test_the_scheduler_says_whether_a_call_had_begun_when_its_actor_ended(client, runner, tmp_path):
@@ -101,13 +97,10 @@ def error_of(status, reason, detail, code=None):
         ("der Aktor ist beendet", "actor_ended_before_call", isthmus.ActorEnded),
         ("", "actor_ended_during_call", isthmus.ActorEnded),
         ("task 1-2 was not run: the actor 1-1 was killed", "dependency_failed", isthmus.DependencyFailed),
-        ("task 1-2 was not run: the actor 1-1 was killed", "of_a_later_release", isthmus.DependencyFailed),
-        ("task 1-2 was not run: the actor 1-1 was killed", None, isthmus.ActorEnded),
-        ("task 1-2 may have begun, but the rest of it was not run: the actor 1-1", None, isthmus.ActorEnded),
-        ("task 1-2 was not run: task 1-1, which it depends on, failed", None, isthmus.DependencyFailed),
+        ("task 1-2 was not run: the actor 1-1 was killed", None, isthmus.DependencyFailed),
     ],
 )
-def test_the_wording_matters_only_without_a_code(detail, code, kind):
+def test_the_wording_does_not_matter(detail, code, kind):
     error = error_of("lost", "dependencyFailed", detail, code)
     assert (type(error), str(error)) == (kind, detail)
 

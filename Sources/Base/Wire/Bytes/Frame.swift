@@ -1,6 +1,6 @@
 package import TaskModel
 
-/// The header of a frame in protocol version 1.
+/// The header of every frame that is no handshake.
 package struct FrameHeader: Hashable, Sendable, BitwiseCopyable {
     package enum Kind: UInt8, Sendable, BitwiseCopyable {
         case data = 4
@@ -11,7 +11,8 @@ package struct FrameHeader: Hashable, Sendable, BitwiseCopyable {
         case piece = 8
     }
 
-    package static let version: UInt8 = 1
+    /// The first byte, which is 0 in a handshake.
+    static let layout: UInt8 = 1
     package static let bytes = 40
 
     package var kind: Kind
@@ -37,10 +38,8 @@ package struct FrameHeader: Hashable, Sendable, BitwiseCopyable {
 
     package init(decoding frame: RawSpan) throws(WireError) {
         var reader = ByteReader(frame)
-        let version = try reader.uint8("version")
-        guard version == Self.version else {
-            throw WireError("frame of protocol version \(version), this build speaks \(Self.version)")
-        }
+        let layout = try reader.uint8("layout")
+        guard layout == Self.layout else { throw WireError("unknown frame layout \(layout)") }
         let rawKind = try reader.uint8("kind")
         guard let kind = Kind(rawValue: rawKind) else { throw WireError("unknown frame kind \(rawKind)") }
         self.kind = kind
@@ -59,14 +58,14 @@ package struct FrameHeader: Hashable, Sendable, BitwiseCopyable {
 extension ByteWriter {
     package mutating func frameHeader(_ header: FrameHeader) {
         let fields = (
-            FrameHeader.version, header.kind.rawValue, header.attachmentsInPieces, header.records,
+            FrameHeader.layout, header.kind.rawValue, header.attachmentsInPieces, header.records,
             header.session.rawValue, header.epoch.rawValue, header.number, header.acknowledged
         )
         packed(fields)
     }
 }
 
-/// The first byte distinguishes a handshake from a frame of a negotiated protocol version.
+/// The first byte distinguishes a handshake from all other frames.
 package func isHandshake(_ frame: RawSpan) -> Bool {
     frame.byteCount > 0 && frame.unsafeFirstByte == 0
 }

@@ -1,11 +1,5 @@
 package import TaskModel
 
-/// The protocol versions that this build supports.
-package enum ProtocolVersion {
-    package static let lowest: UInt16 = 1
-    package static let highest: UInt16 = 1
-}
-
 /// A hello, welcome or refusal. Their layout is the same in all protocol versions
 /// (docs/internals/wire-protocol.md, "Handshake frames").
 package struct Handshake: Hashable, Sendable {
@@ -16,8 +10,8 @@ package struct Handshake: Hashable, Sendable {
     }
 
     package var kind: Kind
-    package var lowestVersion = ProtocolVersion.lowest
-    package var highestVersion = ProtocolVersion.highest
+    /// The protocol number of the sender.
+    package var version = ProtocolVersion.current
     package var role: Role
     package var session: SessionID
     package var epoch: Epoch
@@ -43,8 +37,9 @@ package struct Handshake: Hashable, Sendable {
         var writer = ByteWriter(capacity: 256)
         writer.uint8(0)
         writer.uint8(kind.rawValue)
-        writer.uint16(lowestVersion)
-        writer.uint16(highestVersion)
+        // The frozen layout has two places for it.
+        writer.uint16(version)
+        writer.uint16(version)
         writer.uint8(role.rawValue)
         writer.uint8(0)
         writer.raw(Self.magic)
@@ -63,8 +58,8 @@ package struct Handshake: Hashable, Sendable {
         let rawKind = try reader.uint8("kind")
         guard let kind = Kind(rawValue: rawKind) else { throw WireError("unknown handshake kind \(rawKind)") }
         self.kind = kind
-        lowestVersion = try reader.uint16("lowest version")
-        highestVersion = try reader.uint16("highest version")
+        version = try reader.uint16("protocol number")
+        try reader.skip(2, "repeated protocol number")
         let rawRole = try reader.uint8("role")
         guard let role = Role(rawValue: rawRole) else { throw WireError("unknown role \(rawRole)") }
         self.role = role

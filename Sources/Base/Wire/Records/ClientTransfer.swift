@@ -39,7 +39,6 @@ package enum ClientTransfer: Hashable, Sendable {
 
     private enum Kind: UInt8 {
         case offer = 1, chunk, received, read, ended
-        // 6 was the invitation of release 7e748c0a.
         case ticket = 7, ticketEnded
     }
 

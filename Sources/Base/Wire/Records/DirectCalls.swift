@@ -31,10 +31,9 @@ extension Limits {
 /// How large and how long a direct call may be.
 package enum DirectLimits: UInt8, Sendable {
     case call = 0
-    /// For the batch of a pool, if client, scheduler and executor all know these limits.
+    /// For the batch of a pool.
     case batch = 1
 
-    /// An unknown code is of a later release, whose limits include these.
     package init(code: UInt8) { self = code == 0 ? .call : .batch }
 
     package var payloadBytes: Int { self == .call ? Limits.inlineBytesMax : Limits.directBatchBytesMax }
@@ -85,17 +84,14 @@ package struct DirectAddress: Hashable, Sendable {
         var writer = ByteWriter()
         writer.attempt(host)
         writer.raw(name + key)
-        writer.uint8(DirectLimits.batch.rawValue)
         return Field("direct", .bytes(writer.bytes))
     }
 
     package static func reported(in bytes: [UInt8]) throws(WireError)
-        -> (host: AttemptID, DirectAddress, DirectLimits)
+        -> (host: AttemptID, DirectAddress)
     {
         var reader = unsafe ByteReader(bytes.span.bytes)
-        let (host, address) = (try reader.attempt(), try DirectAddress(decoding: &reader))
-        // The report of an executor of 504d8a58 ends here.
-        return (host, address, reader.remaining == 0 ? .call : DirectLimits(code: try reader.uint8("limits")))
+        return (try reader.attempt(), try DirectAddress(decoding: &reader))
     }
 }
 

@@ -52,7 +52,7 @@ package struct Submission: Hashable, Sendable, BitwiseCopyable {
     package static let asksForDirect: UInt8 = 32
     /// The client has sent this call to the executor, and will pass on its answer.
     package static let isDirect: UInt8 = 64
-    /// Beside one of these two: the call is the batch of a pool, and the client knows `DirectLimits.batch`.
+    /// Beside one of these two: the call is the batch of a pool, with `DirectLimits.batch`.
     package static let isPoolBatch: UInt8 = 128
 
     @_lifetime(body: copy body)
@@ -124,6 +124,8 @@ package struct Assignment: Hashable, Sendable, BitwiseCopyable {
     package var dependencies: Int
     /// The devices of the worker that are assigned to the attempt, as a bit set; 0 for none.
     package var devices: UInt64
+    /// The thousandths of its device that the attempt asks for; nil unless it asks for a part of one.
+    package var deviceShare: UInt16?
     /// Whether the attempt needs resources that a free slot does not guarantee: it takes more than a slot and
     /// one cpu, or the worker has fewer cpus than slots.
     package var isCounted: Bool
@@ -131,6 +133,8 @@ package struct Assignment: Hashable, Sendable, BitwiseCopyable {
     package var predecessor: Predecessor?
     /// For a host, how many guests it runs at once.
     package var concurrency: UInt32 = 1
+    /// For an actor that keeps its code, the option `actor_code`.
+    package var actorCode: UInt32?
     /// For a guest, the attempt in whose executor it runs.
     package var host: AttemptID?
     /// The offset of the payloads: first the arguments, then one payload per dependency.
@@ -202,6 +206,9 @@ package struct Assignment: Hashable, Sendable, BitwiseCopyable {
         if flags & Self.hasDevices != 0 {
             devices = try body.uint64("devices")
             guard devices != 0 else { throw WireError("an attempt with devices names none") }
+            let share = try body.uint32("share of the device")
+            guard share < 1_000 else { throw WireError("\(share) thousandths are no part of a device") }
+            deviceShare = share == 0 ? nil : UInt16(share)
         }
         predecessor = nil
         if flags & Self.hasPredecessor != 0 {
@@ -217,6 +224,11 @@ package struct Assignment: Hashable, Sendable, BitwiseCopyable {
             concurrency = try body.uint32("concurrency")
             guard (1...Limits.concurrencyMax).contains(concurrency) else {
                 throw WireError("a host for \(concurrency) guests")
+            }
+            if mode == .actorHost {
+                let hasCode = try body.uint32("whether the actor keeps its code") != 0
+                let code = try body.uint32("code of the actor")
+                actorCode = hasCode ? code : nil
             }
         } else if mode == .guest {
             let session = SessionID(try body.uint64("session of the host"))
@@ -238,13 +250,20 @@ extension ByteWriter {
             assignment.timeoutMilliseconds, assignment.graceMilliseconds, UInt32(assignment.dependencies)
         )
         packed(fields)
-        if assignment.devices != 0 { uint64(assignment.devices) }
+        if assignment.devices != 0 {
+            uint64(assignment.devices)
+            uint32(UInt32(assignment.deviceShare ?? 0))
+        }
         if let predecessor = assignment.predecessor {
             uint64(predecessor.attempt.task.sequence)
             uint32(predecessor.attempt.number)
             uint32(UInt32(predecessor.dependency))
         }
         if assignment.mode.isHost { uint32(assignment.concurrency) }
+        if assignment.mode == .actorHost {
+            uint32(assignment.actorCode == nil ? 0 : 1)
+            uint32(assignment.actorCode ?? 0)
+        }
         if let host = assignment.host {
             uint64(host.task.session.rawValue)
             uint64(host.task.sequence)

@@ -92,16 +92,12 @@ package struct ObjectLayout: Hashable, Sendable {
     package var byteCount: Int { sizes.reduce(0, +) }
 }
 
-/// Where a store accepts direct connections.
+/// Where a node of a cache accepts direct connections.
 package struct StoreEndpoint: Hashable, Sendable {
     /// `tcp://HOST:PORT`
     package let address: String
     /// The public CURVE key, in 40 characters of Z85.
     package let key: String
-
-    /// The key of a chunk port, which has no CURVE. Stores up to release 7e748c0a find it invalid at once,
-    /// and turn to the `SealedOffer`. With an empty key, they would take that for unreachable too.
-    package static let noKey = "-"
 
     package init(address: String, key: String) {
         self.address = address
@@ -113,7 +109,7 @@ package struct StoreEndpoint: Hashable, Sendable {
 package struct SealedOffer: Hashable, Sendable {
     package static let keyBytes = 32
 
-    /// On the host of the offer's endpoint, or on the scheduler's if that is the holder.
+    /// On the host of the offer's address, or on the scheduler's if that is the holder.
     package let port: UInt16
     package let key: [UInt8]
 
@@ -130,20 +126,20 @@ package struct TransferOffer: Hashable, Sendable {
     package let object: ObjectID
     package let permit: Permit
     package let layout: ObjectLayout
-    /// Nil if the holder can only be reached through the scheduler.
-    package let endpoint: StoreEndpoint?
-    /// It ends the message, where peers that do not know it ignore it.
+    /// `tcp://HOST:PORT`; nil if the holder is the scheduler, or can only be reached through it.
+    package let address: String?
+    /// Nil if the holder has no chunk port.
     package let sealed: SealedOffer?
 
     package init(
-        transfer: UInt64, object: ObjectID, permit: Permit, layout: ObjectLayout, endpoint: StoreEndpoint?,
+        transfer: UInt64, object: ObjectID, permit: Permit, layout: ObjectLayout, address: String?,
         sealed: SealedOffer? = nil
     ) {
         self.transfer = transfer
         self.object = object
         self.permit = permit
         self.layout = layout
-        self.endpoint = endpoint
+        self.address = address
         self.sealed = sealed
     }
 
@@ -160,8 +156,8 @@ package struct TransferOffer: Hashable, Sendable {
             throw WireError("an object without a main part that fits into a record")
         }
         layout = ObjectLayout(codec: codec, isMainInline: isMainInline, sizes: sizes)
-        let (address, key) = (try body.shortText("address"), try body.shortText("key"))
-        endpoint = address.isEmpty ? nil : StoreEndpoint(address: address, key: key)
+        let text = try body.shortText("address")
+        address = text.isEmpty ? nil : text
         if body.remaining >= 2 + SealedOffer.keyBytes {
             let port = try body.uint16("chunk port")
             sealed = SealedOffer(port: port, key: try body.transferKey())
@@ -178,8 +174,7 @@ package struct TransferOffer: Hashable, Sendable {
         writer.uint8(layout.isMainInline ? 1 : 0)
         writer.uint32(UInt32(layout.sizes.count))
         for size in layout.sizes { writer.uint64(UInt64(size)) }
-        writer.shortText(endpoint?.address ?? "")
-        writer.shortText(endpoint?.key ?? "")
+        writer.shortText(address ?? "")
         guard let sealed else { return }
         writer.uint16(sealed.port)
         writer.raw(sealed.key)

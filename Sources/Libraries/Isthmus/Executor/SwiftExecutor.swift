@@ -117,7 +117,6 @@ final class SwiftExecutor: Sendable {
         channel.ready([
             Field("kind", .string("swift")), Field("executable", .string(executable)),
             Field("functions", .string(registry.functions.keys.sorted().joined(separator: "\n"))),
-            Field("hosts", .string("1")),
         ])
         MetricReporter.shared.open(for: self, isPreferred: true, channel.report(metrics:))
         defer { MetricReporter.shared.close(for: self) }

@@ -184,7 +184,7 @@ final class ClientLoop: @unchecked Sendable {
         case .refused(let refusal):
             if closesBy != nil {
                 end(.closed)
-            } else if isRenewing {
+            } else if isRenewing, refusal.code != RefusalCode.version.rawValue {
                 // A scheduler that stops refuses new sessions, and the next one may take this one.
                 (returnAt, lastRefusal) = (now + Limits.reconnectDelayMax, refusal.description)
             } else if refusal.code == RefusalCode.session.rawValue, log != nil {
@@ -193,8 +193,6 @@ final class ClientLoop: @unchecked Sendable {
                 (isReturning, transfers) = (true, ClientTransfers())
             } else if refusal.code == RefusalCode.session.rawValue, isWelcomed {
                 loseForgottenSession()
-            } else if refusal.field == "role", TaskPass(configuration.fields) != nil {
-                end(.sessionRefused(code: refusal.code, message: ClientSettings.lacksTaskAccess("scheduler")))
             } else {
                 end(.sessionRefused(code: refusal.code, message: refusal.description))
             }
@@ -207,10 +205,7 @@ final class ClientLoop: @unchecked Sendable {
 
     private func welcomed(_ welcome: Welcome, _ now: Instant) {
         let incarnation = welcome.fields["incarnation"]?.unsigned
-        // A durability that only a newer scheduler has is at least a journal.
-        let durability = welcome.fields["durability"]?.string.map {
-            Client.Durability(rawValue: $0) ?? .journal
-        }
+        let durability = welcome.fields["durability"]?.string.flatMap { Client.Durability(rawValue: $0) }
         if isReturning, let log {
             guard incarnation == log.incarnation, durability != nil else {
                 connector.close(now: now)
@@ -223,18 +218,15 @@ final class ClientLoop: @unchecked Sendable {
             log = ReturnLog(incarnation: incarnation)
         }
         (isWelcomed, isRenewing, lastRefusal) = (true, false, nil)
-        session.state.withLock { $0.definitions.forgetsOptions = welcome.fields["forgets_options"] != nil }
         allowsDirectCalls = welcome.fields["direct"]?.flag == true
         session.withholdCredit(false)
         patienceEnds = .distantFuture
         let tasks = welcome.fields["tasks"]?.unsigned.map { Int(clamping: $0) } ?? Limits.sessionTasksMax
         let bytes = welcome.fields["bytes"]?.unsigned.map { Int(clamping: $0) }
         transfers.uploadBytesMin = Int(clamping: welcome.fields["upload_bytes"]?.unsigned ?? .max)
-        let services = welcome.fields["services"]?.string?.split(separator: "\n") ?? []
         session.state.withLock { $0.hosts = welcome.fields["hosts"]?.string?.split(separator: "\n") ?? [] }
         session.welcomed(
-            tasks: tasks, bytes: bytes ?? Limits.sessionPayloadBytesMax, durability: durability ?? .memory,
-            services: Set(services.map(String.init)))
+            tasks: tasks, bytes: bytes ?? Limits.sessionPayloadBytesMax, durability: durability ?? .memory)
     }
 
     /// Opens a new link for a durable or renewed session. What was under way on the old one begins again.

@@ -89,7 +89,6 @@ struct ClientSettings: Sendable {
         }
         guard case .tcp = configuration.addresses[0] else { return configuration }
         guard configuration.keys != nil else {
-            if purpose == .tasks { throw .connection(Self.lacksTaskAccess("worker")) }
             throw .connection(
                 "\(address) needs a key: pass keys: with the path of the client.key that `isthmus keys` wrote"
             )
@@ -98,16 +97,10 @@ struct ClientSettings: Sendable {
         return configuration
     }
 
-    static func lacksTaskAccess(_ peer: String) -> String {
-        "the \(peer) is of a release that gives tasks no access to their cluster: upgrade it, or start the "
-            + "worker with ISTHMUS_CLIENT_KEY=FILE, a client.key"
-    }
-
     private var fields: [Field] {
         var fields = [
             Field("host", .string(hostName())), Field("pid", .unsigned(UInt64(processID()))),
             Field("name", .string(name)), Field("user", .string(Client.user)),
-            Field("warnings", .flag(true)),
             Field("value_bytes", .unsigned(UInt64(Limits.valueBytesUnaskedMax))),
         ]
         if let lease {

@@ -64,8 +64,6 @@ extension ClientSession {
 
 /// The functions and options that the scheduler knows of a session.
 struct Definitions {
-    /// Whether the scheduler knows the record `forget options`.
-    var forgetsOptions = false
     private var functions = Numbering<TaskFunction>(capacity: Limits.functionsKeptMax)
     private var options = Numbering<TaskOptions>(capacity: Limits.optionSetsKeptMax)
     /// Nil once any other function was looked up, which may have ended these numbers.
@@ -100,12 +98,7 @@ struct Definitions {
     {
         if let known = options.find(set) { return known }
         if let problem = set.sizeProblem { throw .invalidOptions(problem) }
-        if forgetsOptions { outbox += options.makeRoom().map { .forgetOptions($0) } }
-        guard options.count < Limits.optionSetsPerSessionMax else {
-            throw .limit(
-                "this client has used \(options.count) different sets of options, and its scheduler is too "
-                    + "old to forget any: upgrade the scheduler, or make a new Client")
-        }
+        outbox += options.makeRoom().map { .forgetOptions($0) }
         let number = options.add(set)
         outbox.append(.defineOptions(number, set.fields))
         return number

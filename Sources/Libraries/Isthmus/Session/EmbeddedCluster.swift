@@ -74,12 +74,6 @@ final class EmbeddedCluster: Sendable {
         let address: String
         let control: String
         let dashboard: String?
-        let finishesJobs: Bool?
-
-        private enum CodingKeys: String, CodingKey {
-            case address, control, dashboard
-            case finishesJobs = "finishes_jobs"
-        }
     }
 
     /// Starts the child and blocks until it is ready. Its log goes to `logger`, or to standard error.
@@ -167,7 +161,7 @@ final class EmbeddedCluster: Sendable {
         }
         do {
             let ready = try waitUntilReady(&child, within: launch.timeout)
-            child.finishesJobs = ready.finishesJobs == true
+            child.finishesJobs = true
             // A child that has ended meanwhile is noticed by the session.
             if launch.losesJobs { _ = try? child.stream?.write(Array("errors 3\n".utf8)) }
             return ready

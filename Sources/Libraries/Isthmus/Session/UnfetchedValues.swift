@@ -6,8 +6,7 @@ import Wire
 ///
 /// A task whose value was left out has ended, and its outcome is known. Awaiting the value requests it from
 /// the scheduler. For the first large value of a session, the request follows the outcome. After that, the
-/// request is sent as soon as a value is awaited, and the value arrives with the outcome. A session without
-/// large values never sends the request, so it works with schedulers that do not know it.
+/// request is sent as soon as a value is awaited, and the value arrives with the outcome.
 struct UnfetchedValues: ~Copyable {
     struct Left {
         let entry: TaskEntry

@@ -16,8 +16,6 @@ package struct ReadyLine: Encodable {
     package var dashboard, dashboardReadOnly: String?
     /// True if `up` waits to take over from another scheduler. The line of a leader lacks it.
     var standby: Bool?
-    /// True if an embedded cluster answers the request of JobGrace.swift, which those before 0.5.0 do not.
-    var finishesJobs: Bool?
 
     package init(addresses: [String], control: String, slots: Int? = nil) {
         let shown = addresses.filter { !$0.hasPrefix("inproc://") }

@@ -20,8 +20,8 @@ package struct OverviewReport: Codable, Sendable {
     package let residentBytes: UInt64
     /// The rules that fire and are not silenced.
     package let alerts: [AlertsReport.Rule]
-    /// The numbers of jobs by their states. An older scheduler has none.
-    package let jobs: [String: Int64]?
+    /// The numbers of jobs by their states.
+    package let jobs: [String: Int64]
 
     init(
         _ sample: ClusterSample, _ ledger: TaskLedger, _ engine: AlertEngine, jobs totals: ServiceRow?,

@@ -28,8 +28,7 @@ package struct WorkersReport: Codable, Sendable {
     }
 
     package let workers: [Worker]
-    /// An older scheduler does not tell them.
-    package let lost: [LostWorker]?
+    package let lost: [LostWorker]
 
     init(_ sample: ClusterSample, _ roster: WorkerRoster) {
         let names = roster.labels

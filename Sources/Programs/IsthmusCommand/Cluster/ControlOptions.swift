@@ -46,7 +46,8 @@ struct ControlOptions: ParsableArguments {
                 let client = ControlClient(address)
                 let metadata = client.metadata
                 return try await client.withAllCalls { calls, services in
-                    try await body(ClusterCalls(calls: calls, services: services, metadata: metadata))
+                    if let why = try await client.protocolMismatch(calls) { throw CommandFailure(why) }
+                    return try await body(ClusterCalls(calls: calls, services: services, metadata: metadata))
                 }
             case .plain(let path):
                 let client = PlainControlClient(path: path)

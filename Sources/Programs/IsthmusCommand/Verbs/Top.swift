@@ -47,7 +47,7 @@ private struct TopReport: Encodable {
         failed = try await cluster.view("tasks", ["which": "failed", "limit": "5"], as: TaskList.self).tasks
         overview = try await cluster.view("overview", as: OverviewReport.self)
         let all = try await cluster.view("workers", as: WorkersReport.self)
-        (workers, lost) = (all.workers, all.lost ?? [])
+        (workers, lost) = (all.workers, all.lost)
         functions = try await cluster.view("functions", as: FunctionsReport.self).functions
     }
 

@@ -123,7 +123,7 @@ final class VirtualExecutor: ExecutorChild {
         guard phase == .starting else { return }
         (phase, wasReady, failures) = (.ready, true, Failures())
         let fields = [
-            Field("wire", .unsigned(UInt64(ProtocolVersion.highest))), Field("hosts", .flag(true)),
+            Field("wire", .unsigned(UInt64(ProtocolVersion.current))),
             Field("python", .string("3.11")), Field("functions", .string(ClientFunction.name)),
         ]
         send(.ready, within: .zero) { $0.writer.list(fields) }

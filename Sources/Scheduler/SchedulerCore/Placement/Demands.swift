@@ -30,7 +30,7 @@ package struct Demand: Hashable, Sendable {
     package var store: StoreDemand?
     /// For tasks that some workers have turned out to lack something for.
     package var unfit: UnfitWorkers?
-    /// Whether the worker must be able to keep an executor for guests.
+    /// Whether the task keeps an executor for guests, which explains why no engine can run it.
     package var needsHost = false
 
     package init(
@@ -107,7 +107,6 @@ struct Offer {
     var byChoice: [RequirementID] = []
     /// The size of its object store; 0 without one.
     var storeBytes = 0
-    var canHost = true
     /// Nil for a worker that is only expected.
     var worker: SessionID?
 
@@ -119,7 +118,6 @@ struct Offer {
         }
         if let store = demand.store, storeBytes <= store.exceeds { return false }
         if let worker, demand.unfit?.workers.contains(worker) == true { return false }
-        if demand.needsHost, !canHost { return false }
         let isChosen =
             byChoice.contains(demand.base) && demand.resources == .plain && !demand.isNative
         guard provides.contains(demand.base) || isChosen, demand.resources.fits(in: resources) else {

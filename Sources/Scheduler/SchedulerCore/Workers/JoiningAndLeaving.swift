@@ -13,11 +13,9 @@ extension Scheduler {
     ///     which `provides` names.
     ///   - byChoice: the bases of ordinary tasks that an engine can also run.
     ///   - storeBytes: the size of its object store, if it has one.
-    ///   - canHost: false for a worker of a release without shared executors.
     package mutating func openWorker(
         _ id: SessionID, slots: UInt32, provides: [RequirementID], resources: Resources? = nil,
-        labels: [UInt32] = [], backend: UInt8 = 0, byChoice: [RequirementID] = [], storeBytes: Int? = nil,
-        canHost: Bool = true
+        labels: [UInt32] = [], backend: UInt8 = 0, byChoice: [RequirementID] = [], storeBytes: Int? = nil
     ) -> WorkerHandle {
         precondition(workers.openCount < Limits.workersMax, "workers within Limits.workersMax")
         let worker = workers.open(id, slots: slots)
@@ -26,7 +24,7 @@ extension Scheduler {
         let offer = Offer(
             provides: provides.sorted(),
             resources: resources ?? Resources(cpu: UInt64(slots) * Resources.plain[Resources.cpu]),
-            labels: labels, byChoice: byChoice, storeBytes: storeBytes ?? 0, canHost: canHost, worker: id)
+            labels: labels, byChoice: byChoice, storeBytes: storeBytes ?? 0, worker: id)
         placement.add(worker, offer, demands, load: load(worker), backend: backend)
         return workers.handle(worker)
     }

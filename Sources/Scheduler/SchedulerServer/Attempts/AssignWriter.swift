@@ -73,15 +73,8 @@ final class AssignWriter: Part {
         // Only a Python executor has the client's code and packages, which a command needs as a driver.
         if assignment.kind == .command, !worker.about.drives.isEmpty { assignment.kind = .python }
         if !client.defined.setups.isEmpty { setUp(client, assignment.kind, on: worker) }
-        if assignment.mode == .actorHost, let code = options.sharing.code {
-            // It is no part of the record, because workers of earlier releases have to ignore it.
-            let text = "\(entry.id) \(code)"
-            worker.link.write(ServiceMessage(service: ledger.actors.service.name, Array(text.utf8)))
-        }
-        if assignment.devices != 0, worker.about.isNative, let share = core.deviceShare(of: task) {
-            // Workers of earlier releases have to ignore this too.
-            worker.link.write(ServiceMessage(service: "gpus", Array("\(entry.id) \(share)".utf8)))
-        }
+        if assignment.mode == .actorHost { assignment.actorCode = options.sharing.code }
+        if assignment.devices != 0 { assignment.deviceShare = core.deviceShare(of: task).map { UInt16($0) } }
         let isWhole =
             worker.store != nil
             && (client.hasEnqueuedJobs

@@ -28,7 +28,7 @@ final class DirectOffers: Part {
 
     private let machine = hostName()
     /// The executors on this machine, by the attempts of their actors.
-    private var addresses: [AttemptID: (address: DirectAddress, limits: DirectLimits, hasPermit: Bool)] = [:]
+    private var addresses: [AttemptID: (address: DirectAddress, hasPermit: Bool)] = [:]
     private var addressesAtLastSweep = 0
     private var permits: [Permit] = []
     /// When to look again whether an executor has closed its revoked permit.
@@ -49,11 +49,11 @@ final class DirectOffers: Part {
     }
 
     func take(report: [UInt8], from worker: WorkerPeer) throws(WireError) {
-        let (host, address, limits) = try DirectAddress.reported(in: report)
+        let (host, address) = try DirectAddress.reported(in: report)
         guard worker.about.host == machine, let task = core.task(host.task),
             isCurrent(task, host.number, on: worker.handle), addresses[host] == nil
         else { return }
-        addresses[host] = (address, limits, false)
+        addresses[host] = (address, false)
         guard addresses.count > 2 * addressesAtLastSweep else { return }
         addresses = addresses.filter { host, _ in
             core.task(host.task).map { core.isHeld(host: $0, attempt: host.number) } == true
@@ -70,7 +70,7 @@ final class DirectOffers: Part {
             let client = peers.client(tasks[task].client), !client.isLasting, client.about.host == machine,
             allowsDirectCalls(client.options.usable(tasks[task].options)), !leadership.isStopping,
             case .guest(let host) = core.sharingOrder(of: task),
-            let limits = submission.flags & Submission.isPoolBatch == 0 ? .call : addresses[host]?.limits,
+            case let limits = submission.flags & Submission.isPoolBatch == 0 ? DirectLimits.call : .batch,
             fits(ended, limits),
             let worker = peers.worker(ended.report.worker)?.about.session,
             let address = permittedAddress(of: host, on: worker)
@@ -104,7 +104,7 @@ final class DirectOffers: Part {
 
     /// Opens the permit if there is none yet.
     private func permittedAddress(of attempt: AttemptID, on worker: SessionID) -> DirectAddress? {
-        guard let (address, _, hasPermit) = addresses[attempt], let host = core.task(attempt.task),
+        guard let (address, hasPermit) = addresses[attempt], let host = core.task(attempt.task),
             core.takesCalls(host: host, attempt: attempt.number)
         else { return nil }
         if hasPermit { return address }

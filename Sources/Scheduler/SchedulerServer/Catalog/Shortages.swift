@@ -102,7 +102,7 @@ final class Shortages: Part {
             return "\(registered(near: function)); check the name, or start a worker with "
                 + "`isthmus worker --swift EXECUTABLE` whose TaskRegistry contains it"
         case .command:
-            return "start a worker of this release with Python, or with `isthmus worker --commands`"
+            return "start a worker with Python, or with `isthmus worker --commands`"
         case .refined(let demand):
             let able = peers.allWorkers().filter { has($0, requirements[demand.base]) }
             if able.isEmpty { return remedy(requirements[demand.base]) }

@@ -74,7 +74,6 @@ extension SchedulerControl {
         try await ask { desk in
             for client in desk.peers.allClients() where client.lastScalingWarning != text {
                 guard !client.isInsideTask, client.transport != nil,
-                    client.hello.fields["warnings"]?.flag == true,
                     desk.core.snapshot(of: client.handle)?.unfinished ?? 0 > 0
                 else { continue }
                 client.lastScalingWarning = text

@@ -58,9 +58,6 @@ final class DebugService: Part, UnstoredService {
         let about = worker.about
         let place = "worker \(about.name.isEmpty ? "\(about.session)" : about.name)"
         guard host.workers[about.session]?.contains(name) == true else {
-            if ["", "native"].contains(about.backend) {
-                return say("is on \(place), which is of an earlier release; upgrade it to see stacks")
-            }
             return say(
                 "runs on the backend \(about.backend); only the tools of that engine can show its stack")
         }

@@ -16,8 +16,6 @@ final class PackageService: UnstoredService {
     /// Of each session that has asked.
     private var lines: [SessionID: [String]] = [:]
     private var calls: [SessionID: Call] = [:]
-    private var told: Set<SessionID> = []
-    private var workerChanges: UInt64 = 0
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         guard call.verb == "progress" else { throw call.unknownVerb }
@@ -28,7 +26,6 @@ final class PackageService: UnstoredService {
         }
         lines[session] = lines[session] ?? []
         host.watch(Owner(session))
-        decide(host)
         answer(session, host)
     }
 
@@ -44,15 +41,6 @@ final class PackageService: UnstoredService {
         guard let news = lines[session], !news.isEmpty, let call = calls[session], call.isOpen else { return }
         (lines[session], calls[session]) = ([], nil)
         host.answer(call, .array(news.map { .string($0) }))
-    }
-
-    /// Workers say nothing until they have heard from this service.
-    func decide(_ host: ServiceHost) {
-        guard !lines.isEmpty, workerChanges != host.workerChanges else { return }
-        workerChanges = host.workerChanges
-        let able = Set(host.workers.filter { $0.value.contains(name) }.keys)
-        for worker in able.subtracting(told) { host.send([], of: self, to: worker) }
-        told = able
     }
 
     func ownerLeft(_ owner: Owner, _ host: ServiceHost) {

@@ -250,7 +250,7 @@ final class Restorer: Part {
         guard let task = core.task(head.attempt.task), tasks.holds(task), tasks[task].outcome == nil else {
             throw WireError("it has an outcome of \(head.attempt.task), which is unknown or has ended")
         }
-        var outcome = StoredRecord(record, of: entry.frame).detached()
+        var outcome = StoredRecord(record, of: entry.frame).detached().withCodeOfStoredWording()
         let end = outcome.end(at: time)
         if head.status == .value, let met = functions[tasks[task].function].whenNeutral {
             requirements.keep(met)

@@ -1,8 +1,8 @@
 // Decides whose sessions fill the room of `--results-sessions`, so that others keep their unread results.
 //
 // No single trait identifies a program. A server may have many processes, open a client for each request, or
-// give each request a batch of its own, and clients of earlier releases name neither their program nor their
-// origin. So the traits narrow the sessions down one after the other, each to its most frequent values.
+// give each request a batch of its own, and a stored session may name neither its program nor its origin.
+// So the traits narrow the sessions down one after the other, each to its most frequent values.
 
 import SessionTransport
 import Wire

@@ -83,7 +83,7 @@ final class Joining: Part {
                 metadata: [
                     "session": "\(hello.session)", "code": "\(error.code.rawValue)",
                     "field": "\(error.field)",
-                    "message": "\(error.message)",
+                    "why": "\(error.message)",
                 ])
             telemetry.publish(.sessionRefused(code: error.code.rawValue, message: error.message))
         }
@@ -130,12 +130,12 @@ final class Joining: Part {
                 Field("tasks", .unsigned(UInt64(tables.sessionTasks))),
                 Field("bytes", .unsigned(UInt64(configuration.creditBytes))),
                 Field("incarnation", .unsigned(core.incarnation(of: client.handle))),
-                Field("forgets_options", .flag(true)), Field("suspends", .flag(suspends)),
+                Field("suspends", .flag(suspends)),
                 Field("direct", .flag(!client.isLasting)),
             ]
                 + (uploads
                     ? [Field("upload_bytes", .unsigned(UInt64(configuration.objects.objectBytesMin)))] : [])
-                + stateFields(isDurable: client.isDurable) + hosting.serviceFields
+                + stateFields(isDurable: client.isDurable)
                 + catalog.placements.engineFields
                 + configuration.hostFields,
             now: now)
@@ -172,8 +172,7 @@ final class Joining: Part {
     }
 
     func welcome(worker hello: Hello, _ transport: TransportHandle) {
-        var fields = [Field(DebugMessage.service, .flag(true))]
-        if storeBytes(of: hello) != nil { fields.append(Field("objects", .flag(true))) }
+        let fields = storeBytes(of: hello) == nil ? [] : [Field("objects", .flag(true))]
         acceptor.welcome(transport, fields: fields + stateFields(isDurable: state.isDurable), now: now)
     }
 
@@ -185,7 +184,7 @@ final class Joining: Part {
             known: [
                 "slots", "host", "pid", "name", "python", "cloudpickle", "python_executable", "swift",
                 "labels", "gpus", "memory", "life", "backend", "unavailable", "object_memory", "transport",
-                "commands", "hosts", "drives", "waiting_max",
+                "commands", "drives", "waiting_max",
             ])
         try catalog.placements.checkAvailable(hello)
         try checkUnknown(hello)
@@ -212,8 +211,7 @@ final class Joining: Part {
         let storeBytes = storeBytes(of: hello)
         let handle = core.openWorker(
             hello.session, slots: UInt32(slots), provides: provides, resources: resources, labels: labels,
-            backend: backend, byChoice: byChoice, storeBytes: storeBytes.map { Int(clamping: $0) },
-            canHost: hello.fields["hosts"]?.flag == true)
+            backend: backend, byChoice: byChoice, storeBytes: storeBytes.map { Int(clamping: $0) })
         observer?.accepted(hello.session, link)
         let worker = WorkerPeer(
             transport: transport, handle: handle, link: link, about: about, hello: hello,
@@ -253,7 +251,7 @@ final class Joining: Part {
             if hello.role == .worker, field.name.hasPrefix(PlacementRequest.prefix) { continue }
             throw HelloRefusal(
                 code: .field, field: field.name,
-                message: "this scheduler does not know the field \(field.name); update the scheduler")
+                message: "this scheduler does not know the field \(field.name)")
         }
     }
 

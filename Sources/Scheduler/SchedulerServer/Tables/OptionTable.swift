@@ -229,10 +229,7 @@ struct OptionTable {
             guard field.matters else { return }
             throw SubmitRefusal(
                 reason: .unknownOption,
-                message:
-                    "this scheduler does not know the option \(field.name); leave it out, or update the "
-                    + "scheduler"
-            )
+                message: "this scheduler does not know the option \(field.name); leave it out")
         }
     }
 
@@ -288,7 +285,7 @@ struct OptionTable {
 
     private static func mode(_ field: Field) throws(SubmitRefusal) -> ExecutionMode {
         switch field.string {
-        // Without a concurrency, "thread" runs tasks like "process", as released clients expect.
+        // Without a concurrency, "thread" runs tasks like "process".
         case "process", "thread": return .process
         case "asyncio": return .asyncio
         default: return try expect(field, nil, "process, thread or asyncio")

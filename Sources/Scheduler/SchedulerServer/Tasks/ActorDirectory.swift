@@ -29,7 +29,6 @@ final class ActorDirectory: Part {
                 message: "a command is a process of its own; leave out the option concurrency")
         }
         guard let name = sharing.actor, !name.isEmpty, !actors(named: name).isEmpty else { return }
-        // Released clients look for the words "exists already".
         throw SubmitRefusal(
             reason: .malformed,
             message: "an actor named \(name) exists already; use it, kill it, or choose another name",
@@ -210,7 +209,6 @@ final class ActorDirectory: Part {
             default: "has ended: \(first.message)"
             }
         let mayHaveBegun = core.task(entry.id).map { core.mayHaveBegun($0) } == true
-        // Released clients know no codes, and look for these words.
         let begun = mayHaveBegun ? " may have begun, but the rest of it" : ""
         return (
             "task \(entry.id)\(begun) was not run: the actor \(id) \(how)", own,

@@ -114,7 +114,7 @@ final class Lineages: Part {
             "a lost value was computed again and has another size, so its readers may have seen different "
             + "values; if the function is not deterministic, declare that its tasks are not idempotent"
         if let client = peers.client(tasks[task].client), !client.isClosed, client.transport != nil,
-            client.hello.fields["warnings"]?.flag == true, !client.isWarnedOfChangedValue
+            !client.isWarnedOfChangedValue
         {
             client.isWarnedOfChangedValue = true
             let text = "task \(tasks[task].id) of \(function): \(warning)"

@@ -1,3 +1,4 @@
+import SessionTransport
 import TaskModel
 import Wire
 
@@ -19,10 +20,12 @@ enum OutcomeCode: String {
         guard let code = code ?? (cause == nil ? nil : .dependencyFailed) else { return nil }
         var pairs: [NeutralPair] = []
         if cause != nil, case .map(let known)? = exception { pairs = known.filter { $0.key.string != key } }
-        pairs += cause?.facts ?? []
-        pairs.append(NeutralPair(.string(key), .string(code.rawValue)))
+        return code.summary(with: pairs + (cause?.facts ?? []))
+    }
+
+    fileprivate func summary(with pairs: [NeutralPair]) -> [UInt8] {
         do throws(NeutralError) {
-            return try NeutralValue.map(pairs).encoded()
+            return try NeutralValue.map(pairs + [NeutralPair(.string(Self.key), .string(rawValue))]).encoded()
         } catch {
             preconditionFailure("a map that was read cannot be written: \(error)")
         }
@@ -32,12 +35,36 @@ enum OutcomeCode: String {
 extension StoredRecord {
     /// The code of a worker's outcome; nil if it has none that the scheduler knows.
     func outcomeCode() -> OutcomeCode? {
-        guard let code = exceptionSummary()?[OutcomeCode.key]?.string else { return codeByReleasedWording() }
-        return OutcomeCode(rawValue: code)
+        exceptionSummary()?[OutcomeCode.key]?.string.flatMap(OutcomeCode.init)
     }
 
-    /// Workers of earlier releases send no code. Their sentences about an executor begin otherwise.
-    private func codeByReleasedWording() -> OutcomeCode? {
-        detail().hasPrefix("Worker ") && detail().hasSuffix("or send less.") ? .noMemoryForArguments : nil
+    /// Releases up to 0.3.0 have stored outcomes without codes. This gives such an outcome the code that its
+    /// sentence stands for, if the type of a client's error depends on it.
+    func withCodeOfStoredWording() -> StoredRecord {
+        var head = head()
+        guard head.reason == .dependencyFailed, outcomeCode() == nil else { return self }
+        let detail = detail()
+        let task = "task \(head.attempt.task)"
+        let code: OutcomeCode
+        if detail.hasPrefix("\(task) was not run: the actor ") {
+            code = .actorEndedBeforeCall
+        } else if detail.hasPrefix("\(task) may have begun, but the rest of it was not run: the actor ") {
+            code = .actorEndedDuringCall
+        } else {
+            return self
+        }
+        var pairs: [NeutralPair] = []
+        if case .map(let known)? = exceptionSummary() { pairs = known }
+        let others = parts { $0 != .exceptionSummary }
+        head.parts = others.count + 1
+        let link = OutgoingLink()
+        link.beginRecord(.outcome)
+        link.writer.outcomeHead(head)
+        link.writer.text(detail)
+        link.append(others, of: self)
+        link.writer.outcomePartHead(.exceptionSummary)
+        link.appendPayload(.neutral, code.summary(with: pairs))
+        link.endRecord()
+        return StoredRecord(link.lastRecord, frame.header)
     }
 }

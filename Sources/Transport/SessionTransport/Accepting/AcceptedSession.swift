@@ -9,8 +9,6 @@ final class AcceptedSession {
     let keyName: String?
     /// That of its last connection; nil unless that was over tcp.
     var publicKey: String?
-    /// The protocol versions that the peer supports.
-    let versions: ClosedRange<UInt16>
     /// The connection of the session; nil while there is none.
     var route: Route?
     /// The attachments that are arriving over this connection.
@@ -30,7 +28,6 @@ final class AcceptedSession {
         role = hello.role
         processToken = hello.fields["life"]?.unsigned
         self.keyName = keyName
-        versions = hello.lowestVersion...max(hello.lowestVersion, hello.highestVersion)
         self.route = route
     }
 }

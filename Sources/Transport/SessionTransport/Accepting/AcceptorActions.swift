@@ -93,13 +93,6 @@ extension Acceptor {
     private func sendRefusal(_ fault: SessionFault, _ entry: AcceptedSession) {
         let session = entry.link.session.id
         switch fault {
-        case .version:
-            sendRefusal(
-                .version, field: "version",
-                message: "the peer speaks protocol versions \(entry.versions), this scheduler "
-                    + "\(ProtocolVersion.lowest...ProtocolVersion.highest): install the same release of "
-                    + "isthmus on both sides",
-                session: session, to: entry.route)
         case .session:
             refuseUnknown(session, entry.route)
         case .epoch:

@@ -83,7 +83,7 @@ extension Acceptor {
         tally.malformed += 1
         let entry = table[route]
         sendRefusal(
-            .malformed, field: "", message: "\(message): is this a client of another release?",
+            .malformed, field: "", message: message,
             session: entry?.link.session.id ?? SessionID(0), to: route)
         if let entry { absorb(.turnedAway, entry, now) }
     }
@@ -96,6 +96,10 @@ extension Acceptor {
         guard hello.kind == .hello, hello.role != .scheduler else {
             return malformed("a scheduler does not take a \(hello.kind) of a \(hello.role)", route, now)
         }
+        if let message = hello.mismatch(with: "the scheduler") {
+            return sendRefusal(
+                .version, field: "version", message: message, session: hello.session, to: route)
+        }
         let isKeyed = listeners[route.listener].isKeyed
         let key = isKeyed ? keyOwner(publicKey, of: hello) : nil
         if isKeyed && key?.role.mayActAs(hello.role) != true {
@@ -107,9 +111,7 @@ extension Acceptor {
         }
         let hearing = hear(hello, from: address, now)
         if isStandby { return refuseUnknown(hello.session, route) }
-        let event = SessionEvent.helloReceived(
-            epoch: hello.epoch, received: hello.received, lowest: hello.lowestVersion,
-            highest: hello.highestVersion)
+        let event = SessionEvent.helloReceived(epoch: hello.epoch, received: hello.received)
         if let entry = table[hello.session] {
             guard entry.role == hello.role, entry.keyName == key?.name else {
                 return sendRefusal(
@@ -151,8 +153,6 @@ extension Acceptor {
         } else {
             policy.lease = configuration.workerLease
         }
-        policy.lowestVersion = ProtocolVersion.lowest
-        policy.highestVersion = ProtocolVersion.highest
         let session = Session(
             hello.session, side: .accepting, epoch: configuration.epoch, policy: policy, now: now)
         let entry = table.insert(session, hello: hello, keyName: keyName, route: route)

@@ -7,7 +7,7 @@ import TaskModel
 internal import ZeroMQ
 
 extension Limits {
-    /// Less between two looks may be the pings that libzmq sends for an older scheduler whose loop hangs.
+    /// Less between two looks may be keepalive probes, which a system also sends for a process that hangs.
     fileprivate static let progressBytesMin: UInt64 = 512
     fileprivate static let progressSegmentsMin: UInt32 = 3
 }

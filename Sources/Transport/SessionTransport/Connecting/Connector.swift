@@ -216,6 +216,12 @@ package final class Connector {
 
     private func greeted(_ handshake: Handshake, _ now: Instant) {
         guard handshake.session == session else { return }
+        // Whatever it answers, even that it is a standby, it will never serve this peer.
+        if let message = handshake.mismatch(with: "this \(configuration.role)") {
+            refusal = Refusal(code: RefusalCode.version.rawValue, field: "", message: message)
+            absorb(.refusalReceived(hello: false), now)
+            return
+        }
         switch handshake.kind {
         case .hello:
             return
@@ -229,7 +235,7 @@ package final class Connector {
                 isDurable: handshake.fields["durability"] != nil)
             link.session.absorb(terms, now: now, into: &actions)
             let event = SessionEvent.welcomeReceived(
-                epoch: handshake.epoch, received: handshake.received, version: handshake.highestVersion,
+                epoch: handshake.epoch, received: handshake.received,
                 begun: handshake.fields["begun"]?.unsigned ?? 0)
             absorb(event, now)
         case .refusal:
@@ -357,7 +363,7 @@ package final class Connector {
         let resumed = received > 0 ? [Field("begun", .unsigned(link.session.begun))] : []
         let hello = Handshake(
             kind: .hello, role: configuration.role, session: session, epoch: link.session.epoch,
-            received: received, fields: configuration.fields + resumed)
+            received: received, fields: configuration.fields + resumed + [ProtocolVersion.releaseField])
         _ = sender.send(hello, to: nil, over: connection.channel)
     }
 
@@ -372,9 +378,7 @@ package final class Connector {
         case .closed:
             events.append(.closed)
         case .refused:
-            let unexplained = Refusal(
-                code: "version", field: "version", message: "the scheduler speaks another protocol version")
-            events.append(.refused(refusal ?? unexplained))
+            events.append(.refused(refusal ?? Refusal(code: "malformed", field: "", message: "refused")))
         case .forgotten, .lost, .gone:
             let message = "the scheduler does not know this session any more; start a new one"
             events.append(.refused(Refusal(code: "session", field: "session", message: message)))

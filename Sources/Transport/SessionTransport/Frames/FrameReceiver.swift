@@ -78,7 +78,14 @@ extension Handshake {
             kind: .refusal, role: .scheduler, session: session, epoch: epoch, received: 0,
             fields: [
                 Field("code", .string(code.rawValue)), Field("field", .string(field)),
-                Field("message", .string(message)),
+                Field("message", .string(message)), ProtocolVersion.releaseField,
             ])
+    }
+
+    /// Why the sender cannot work with this process, which `own` names; nil if it has the same number.
+    func mismatch(with own: String) -> String? {
+        guard version != ProtocolVersion.current else { return nil }
+        return ProtocolVersion.mismatch(
+            "the \(role)", speaks: UInt64(version), release: fields["release"]?.string, own: own)
     }
 }

@@ -10,7 +10,7 @@ package enum RefusalCode: String, Sendable {
     case standby
 }
 
-/// A refusal as received. The code is text, because newer peers may use further codes.
+/// A refusal as received. The code is text, because a peer with any protocol number may send one.
 package struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
     package let code: String
     /// The handshake field that caused the refusal, or empty.

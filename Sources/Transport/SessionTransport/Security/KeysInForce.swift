@@ -11,7 +11,6 @@ extension Limits {
     static let keyConfirmationDelay = Interval.milliseconds(50)
 }
 
-/// Commands and schedulers of different releases have to agree on these numbers.
 private enum Mark {
     static let running = 0
     static let listUnusable = 1
@@ -54,7 +53,7 @@ package struct KeyChange {
         /// The schedulers of this folder no longer admit the removed keys. But they share their state with
         /// any number of standbys, which may read other folders.
         case confirmedExceptStandbys
-        /// No scheduler can be seen. One on another machine, or of a release before 0.5.0, shows no marks.
+        /// No scheduler can be seen. One on another machine shows no marks.
         case noScheduler
         /// A scheduler keeps its old list, because it cannot use the file.
         case listUnusable

@@ -14,8 +14,6 @@ enum Zmtp {
     /// whose READY has `segmentsProperty`.
     static let segment: UInt8 = 8
     static let segmentsProperty = "X-Segments"
-    /// A peer with this property also accepts segments that their writer may fill again.
-    static let reusableProperty = "X-Reusable"
 
     /// The socket type of a peer, and the type that it may talk to.
     enum Kind: String {
@@ -78,7 +76,7 @@ enum Zmtp {
     // MARK: Commands
 
     static func ready(_ kind: Kind, takesSegments: Bool) -> [UInt8] {
-        let segments = property(reusableProperty, []) + property(segmentsProperty, [])
+        let segments = property(segmentsProperty, [])
         return command("READY", properties(kind) + (takesSegments ? segments : []))
     }
 

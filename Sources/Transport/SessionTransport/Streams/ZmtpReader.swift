@@ -44,7 +44,6 @@ struct ZmtpReader: ~Copyable {
     /// What a frame counts beyond its length: the memory that an empty part takes.
     private static let frameCost = 128
     private(set) var peerTakesSegments = false
-    private(set) var peerTakesReusable = false
     var segments = ReceivedSegments()
 
     private var flags: UInt8 = 0
@@ -237,7 +236,6 @@ struct ZmtpReader: ~Copyable {
         }
         try kind.requirePartner(in: command.body)
         peerTakesSegments = try Zmtp.property(Zmtp.segmentsProperty, in: command.body) != nil
-        peerTakesReusable = try Zmtp.property(Zmtp.reusableProperty, in: command.body) != nil
         isReady = true
         return .handshake(answer: [])
     }

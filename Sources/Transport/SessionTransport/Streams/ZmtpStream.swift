@@ -142,7 +142,7 @@ final class ZmtpStream {
         if reader.curve != nil {
             unsealed.append((part, flags))
             if flags != Zmtp.more { unsealedMessages += 1 }
-        } else if let segment = part.segment, canPass(segment) {
+        } else if part.segment != nil, reader.peerTakesSegments, host == nil {
             unsent.append(segment: part, endsMessage: flags != Zmtp.more)
         } else {
             head.removeAll()
@@ -150,14 +150,6 @@ final class ZmtpStream {
             append(Message(copying: head.bytes), endsMessage: false)
             unsent.append(part, endsMessage: flags != Zmtp.more)
         }
-    }
-
-    private func canPass(_ segment: Segment) -> Bool {
-        guard reader.peerTakesSegments, host == nil else { return false }
-        guard segment.isReusable, !reader.peerTakesReusable else { return true }
-        // A new segment costs less than sending its bytes.
-        SpareSegments.shared.limit(to: 0, by: ObjectIdentifier(ZmtpStream.self))
-        return false
     }
 
     private func append(_ message: consuming Message, endsMessage: Bool) {

@@ -32,7 +32,7 @@ extension WorkerLoop {
             throw WireError("an executor does not send the debug message \(message.kind)")
         }
         if link.takesDebugMessages { return link.outgoing.write(message.encoded) }
-        process.write(message.reply(.refused, "the scheduler is away, or is of an earlier release"))
+        process.write(message.reply(.refused, "the scheduler is away"))
     }
 
     /// The next scheduler knows no debugger, so nobody would answer them.

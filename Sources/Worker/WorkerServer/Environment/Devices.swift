@@ -3,9 +3,6 @@ import TaskModel
 
 /// GPUs, identified as libraries do it: by number, or by an id such as `GPU-6a2f…`.
 package enum Devices {
-    /// Its messages name the task whose attempt comes next, and its part of a GPU in thousandths.
-    static let service = "gpus"
-
     /// Parses the value of `--gpus`. If the worker's own environment lists GPUs, only those can be used, and
     /// a number is an index into that list, as it is for any other program.
     ///

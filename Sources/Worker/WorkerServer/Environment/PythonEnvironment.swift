@@ -1,5 +1,6 @@
 import Posix
 import TaskModel
+import Wire
 
 /// What the worker found out about a Python environment before it started executors in it.
 struct PythonEnvironment: Sendable {
@@ -68,6 +69,21 @@ struct PythonEnvironment: Sendable {
             if spec and spec.origin: print("isthmus bridge=" + os.path.dirname(spec.origin))
             """
         return try ask(python, script)["bridge"]
+    }
+
+    /// Why the Isthmus of this environment cannot work with this process; nil if it can, or if there is none.
+    static func protocolMismatch(of python: String) throws(WorkerError) -> String? {
+        let script = """
+            import importlib.util
+            if importlib.util.find_spec("isthmus_bridge"):
+                import isthmus_bridge
+                print("isthmus protocol=%d" % getattr(isthmus_bridge, "PROTOCOL_VERSION", 1))
+            """
+        guard let number = try ask(python, script)["protocol"].flatMap({ UInt64($0) }),
+            number != ProtocolVersion.current
+        else { return nil }
+        return ProtocolVersion.mismatch(
+            "the package isthmus of \(python)", speaks: number, release: nil, own: "this worker")
     }
 
     private static let script = """

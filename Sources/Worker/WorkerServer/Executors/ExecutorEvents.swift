@@ -67,7 +67,7 @@ extension WorkerLoop {
             }
             guard let field = fields["metrics"] ?? fields["direct"] else { return }
             if field.name == "direct" { process.takesDirectCalls = true }
-            // They must not pile up without a scheduler. An older one reads the load from every report.
+            // They must not pile up without a scheduler. It reads the load from every report.
             if link.isWelcome { return link.report([field] + load(core.snapshot())) }
             guard field.name == "metrics", !exchange(&process.hasLostMetrics, with: true) else { return }
             logger.warning(
@@ -168,9 +168,7 @@ extension WorkerLoop {
         if process.isDetached { return environments.removeUnused(besides: executors.livingWithDetached) }
         if process.activity == .initializer {
             absorb(.initializerEnded(process.initializing, in: process.index))
-        } else if process.activity == .nothing, let last = process.lastTask,
-            core.hasBegunNothing(process.index, after: last)
-        {
+        } else if process.activity == .nothing, core.hasBegunNothing(process.index, after: process.lastTask) {
             absorb(.executorWasIdle(process.index))
         }
         absorb(.executorDied(process.index))

@@ -26,15 +26,13 @@ package struct ExecutorOutput: ~Copyable {
     /// The bytes after the last piece.
     var tail = ByteWriter(capacity: 16 << 10)
     private var kept = KeptSegments()
-    /// Whether the executor takes segments that their writer may fill again. Otherwise it gets their bytes.
-    var takesReusable = false
 
     /// Whether `flush` has nothing to write. It also has if a segment that the executor keeps was freed.
     var isEmpty: Bool { pieces.isEmpty && tail.count == 0 && !kept.hasObsolete }
 
     /// Appends an attachment: its length, followed by its bytes.
     mutating func attach(_ part: MessagePart) {
-        if let segment = part.segment, takesReusable || !segment.isReusable {
+        if let segment = part.segment {
             attach(segment)
             return
         }

@@ -43,8 +43,8 @@ final class ExecutorPool {
     private var busy: [ExecutorIndex] = []
     private var access: ExecutorAccess
     private var restarts = ExecutorRestarts()
-    private let lostCounter = Counter(label: "isthmus_worker_executors_lost")
-    private let startTimer = Metrics.Timer(label: "isthmus_worker_executor_start")
+    private let lostCounter = Counter(label: "isthmus_worker_executors_lost_total")
+    private let startTimer = Metrics.Timer(label: "isthmus_worker_executor_start_seconds")
 
     init(
         _ configuration: WorkerConfiguration, logger: Logger, simulation: (any WorkerSimulation)?
@@ -115,10 +115,9 @@ final class ExecutorPool {
         processes[executor.int] = process
         watch(process, writable: false, poller)
         let fields = [
-            Field("wire", .unsigned(UInt64(ProtocolVersion.highest))),
+            Field("wire", .unsigned(UInt64(ProtocolVersion.current))), ProtocolVersion.releaseField,
             Field("worker", .unsigned(worker.rawValue)),
             Field("bridge", .string(configuration.bridge)),
-            Field("metrics", .flag(true)), Field("direct", .flag(true)),
             Field("memory_max", .unsigned(configuration.executorMemoryMax ?? 0)),
         ]
         process.write(.greeting) { body in
@@ -130,14 +129,13 @@ final class ExecutorPool {
 
     func noteStartError(_ why: String, of executor: ExecutorIndex) { startErrors[executor] = why }
 
-    /// Returns false if it is of another release.
+    /// Returns false if it has another protocol number.
     func noteReady(_ process: ExecutorProcess, _ fields: [Field], now: Instant) -> Bool {
         process.fields = fields
-        guard fields["wire"]?.unsigned == UInt64(ProtocolVersion.highest) else {
-            let spoken = fields["wire"]?.unsigned.map { "\($0)" } ?? "none"
-            let failure =
-                "\(process.command) speaks version \(spoken) of the executor protocol, this worker "
-                + "\(ProtocolVersion.highest); install both from one release."
+        let spoken = fields["wire"]?.unsigned ?? 0
+        guard spoken == ProtocolVersion.current else {
+            let failure = ProtocolVersion.mismatch(
+                process.command, speaks: spoken, release: fields["release"]?.string, own: "the worker")
             process.failure = failure
             process.kill(because: failure)
             return false
@@ -169,7 +167,7 @@ final class ExecutorPool {
         guard writers > 0 else { return }
         let share = SpareSegments.rounded(bytes / writers)
         for case let process? in processes where process.input.hasPassedSegment {
-            guard process.spareLimit != share, process.output.takesReusable else { continue }
+            guard process.spareLimit != share else { continue }
             process.spareLimit = share
             process.write(.spareLimit) { $0.uint64(UInt64(share)) }
         }

@@ -26,9 +26,7 @@ final class ExecutorProcess {
     /// When the process must have ended after it closed its socket.
     var closeDeadline = Instant.distantFuture
     /// What the executor reported when it became ready; empty before.
-    var fields: [Field] = [] {
-        didSet { output.takesReusable = fields["reusable"] != nil }
-    }
+    var fields: [Field] = []
     /// The bytes of spare segments that it was last allowed to keep.
     var spareLimit = 0
     /// If so, the end of its journal is reserved for a call that it has not announced.
@@ -127,7 +125,6 @@ final class ExecutorProcess {
         guard killed == nil, status == .signal(9) else { return }
         isKilledFromOutside = !hasLostSocket
         guard failure == nil else { return }
-        // Released clients know no codes, and look for "(SIGKILL".
         killed =
             hasLostSocket
             ? "it could not reach its worker any more: a task had closed or replaced its descriptor 3"
@@ -135,9 +132,8 @@ final class ExecutorProcess {
                 + "memory runs out"
     }
 
-    /// The last task that it has begun; nil for an executable that is too old to note that.
-    var lastTask: TaskID? {
-        guard fields["hosts"] != nil else { return nil }
+    /// The last task that it has begun.
+    var lastTask: TaskID {
         let numbers = journalNumbers([24..<32, 32..<40])
         return TaskID(session: SessionID(numbers[0]), sequence: numbers[1])
     }

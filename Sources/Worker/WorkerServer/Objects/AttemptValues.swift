@@ -109,7 +109,7 @@ package final class AttemptValues {
             link.conclude(
                 assignment.attempt, .lost, .malformed,
                 "Attempt \(assignment.attempt) refers to a value that worker \(worker) does not hold, so it "
-                    + "was not run; are scheduler and worker of one release?")
+                    + "was not run.")
         } else {
             return AssignedAttempt(
                 assignment, AttemptPayload(frame: frame, record: record, function: function(), values: values)
@@ -119,7 +119,6 @@ package final class AttemptValues {
     }
 
     private func reportShortOfMemory(_ attempt: AttemptID, bytes: Int) {
-        // Released schedulers know no codes, and look for the first word and the last three.
         link.conclude(
             attempt, .lost, .memoryLimit,
             "Worker \(worker) has no memory for \(bytes) bytes of the arguments of attempt "

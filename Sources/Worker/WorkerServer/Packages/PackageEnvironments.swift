@@ -53,8 +53,6 @@ final class PackageEnvironments {
         init(_ request: [UInt8]) { self.request = request }
     }
 
-    /// Whether this scheduler has asked for progress. An older one may not even know the record.
-    private var isWatched = false
     private(set) var wakeUp = Instant.distantFuture
     private var all: [Environment] = []
     private var outputs: [Output] = []
@@ -67,7 +65,6 @@ final class PackageEnvironments {
     }
 
     func takeOutputs() -> [Output] { exchange(&outputs, with: []) }
-    func reportProgress(_ isWanted: Bool) { isWatched = isWanted }
 
     // MARK: Sessions
 
@@ -228,7 +225,6 @@ final class PackageEnvironments {
     private func fail(_ environment: Environment, _ printed: String, now: Instant) {
         let why = printed.withoutSecrets
         logger.warning("packages cannot be installed", metadata: ["why": "\(why)"])
-        // Released Python clients know no codes, and go on if the detail begins with "the packages".
         let words =
             "the packages cannot be installed on worker \(configuration.name) "
             + "(host \(hostName())): \(why)"
@@ -237,7 +233,7 @@ final class PackageEnvironments {
     }
 
     private func tell(_ sessions: some Sequence<SessionID>, _ line: String) {
-        guard isWatched, link.takesReports else { return }
+        guard link.takesReports else { return }
         for session in sessions {
             var writer = ByteWriter()
             writer.uint64(session.rawValue)

@@ -27,28 +27,16 @@ extension WorkerLoop {
         if let words = definitions.whyBroken(attempt.task.session, assignment.kind, now: now) {
             return link.conclude(attempt, .lost, .initializerFailed, words)
         }
-        // A Swift executable may be of an earlier release.
-        if assignment.mode.isHost,
-            let old = executors.introduced(assignment.kind).first(where: { $0.fields["hosts"] == nil })
-        {
-            let why =
-                "\(old.command) on worker \(configuration.name) cannot run actors or several tasks at once; "
-                + "build it with this release."
-            return link.conclude(attempt, .lost, .unservable, why)
-        }
         let assigned = try values.resolve(assignment, record, of: frame) {
             definitions.row(of: assignment.function, in: attempt.task.session) { core.addFunction() }
         }
         guard var assigned else { return }
-        if assignment.mode == .actorHost, let actor = environments.nextActor.take(), actor.id == attempt.task
-        {
-            assigned.code = actor.code
+        if let code = assignment.actorCode {
+            assigned.code = UInt64(code)
             // A process that has run tasks may have imported earlier code, or have cached other weights.
-            assigned.order.owner = .task(actor.id)
+            assigned.order.owner = .task(attempt.task)
         }
-        if let part = link.nextDeviceShare.take(), part.id == attempt.task {
-            assigned.order.deviceShare = part.share
-        }
+        if let share = assignment.deviceShare { assigned.order.deviceShare = share }
         try clear(assigned)
     }
 

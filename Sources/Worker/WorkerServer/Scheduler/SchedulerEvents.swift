@@ -88,7 +88,6 @@ extension WorkerLoop {
         switch message.service {
         case Checks.service: parts.checks.take(message.bytes, configuration, store, parts)
         case DebugMessage.service: try take(fromScheduler: try DebugMessage(decoding: message.bytes))
-        case PackageEnvironments.service: packages.reportProgress(true)
         case AccessNote.service, ExecutorRestarts.service:
             try executors.take(message, actors: core.actorCount, over: link.outgoing, parts: parts, now: now)
             { executor in
@@ -96,20 +95,11 @@ extension WorkerLoop {
                 return core.isOutdated(executor)
             }
         case OrderlyEnd.actorService:
-            let words = String(decoding: message.bytes, as: UTF8.self).split(separator: " ")
-            let actor = words.first.flatMap { TaskID(String($0)) }
-            if let actor, words.count == 2 {
-                environments.nextActor = UInt64(words[1]).map { (actor, $0) }
-                return
-            }
+            let actor = TaskID(String(decoding: message.bytes, as: UTF8.self))
             let attempt = core.heldAttempts().last { $0.id.task == actor }?.id
             if let executor = attempt.flatMap({ core.executor(running: $0) }) {
                 executors[executor]?.isHurried = true
             }
-        case Devices.service:
-            let words = String(decoding: message.bytes, as: UTF8.self).split(separator: " ")
-            guard words.count == 2, let task = TaskID(String(words[0])) else { return }
-            link.nextDeviceShare = UInt16(words[1]).map { (task, $0) }
         default: parts.take(message)
         }
     }

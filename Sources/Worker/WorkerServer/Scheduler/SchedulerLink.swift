@@ -22,8 +22,6 @@ package final class SchedulerLink {
     package private(set) var session = SessionID(0)
     /// Whether the scheduler has said that it sends no more attempts in this session.
     package private(set) var isDrainConfirmed = false
-    /// A task with a part of a GPU, in thousandths, from the message about it until its attempt arrives.
-    var nextDeviceShare: (id: TaskID, share: UInt16)?
     /// Whether the scheduler takes references to objects.
     private(set) var takesObjects = false
     /// It stays true while the connection is interrupted, because the session then loses nothing.
@@ -71,7 +69,7 @@ package final class SchedulerLink {
     func welcomed(_ welcome: Welcome, now: Instant) {
         (contact, epoch, reportAt) = (.welcome, welcome.epoch, now)
         takesObjects = welcome.fields["objects"]?.flag == true
-        takesDebugMessages = welcome.fields[DebugMessage.service]?.flag == true
+        takesDebugMessages = true
         outgoing.retainsFrames = welcome.fields["durability"] != nil
         // This scheduler has given up the old session, and so no longer vouches for its attempts.
         if case .awaited(knownIn: epoch) = adoption { adoption = .awaited(knownIn: Epoch(0)) }

@@ -40,7 +40,6 @@ extension WorkerLoop {
             Field("life", .unsigned(configuration.processToken ?? 0)),
             Field("transport", .string(String(configuration.scheduler.prefix { $0 != ":" }))),
             Field("object_memory", .unsigned(UInt64(configuration.objects.memoryMax))),
-            Field("hosts", .flag(true)),
             Field("commands", .flag(configuration.commands)),
         ]
         if configuration.waitingMax != Limits.waitingAttemptsMax {
@@ -147,7 +146,6 @@ extension WorkerLoop {
         values.endSession()
         parts.endSession()
         dismissDebuggers()
-        packages.reportProgress(false)
         return dropAllWaiting(keeping: kept)
     }
 

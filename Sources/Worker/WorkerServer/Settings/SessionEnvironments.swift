@@ -46,8 +46,6 @@ final class SessionEnvironments {
 
     let folders = CodeFolders()
     let packages: PackageEnvironments
-    /// An actor with the option `actor_code`, from the message about it until its attempt arrives.
-    var nextActor: (id: TaskID, code: UInt64)?
     private var all: [EnvironmentID: Environment] = [:]
     private var sessions: [SessionRow: Session] = [:]
     private var restarts: [SessionID: UInt64] = [:]

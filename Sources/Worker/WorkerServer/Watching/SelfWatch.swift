@@ -18,7 +18,7 @@ final class SelfWatch {
 
     var output = OutputRelay()
     var stacks = StackRequests()
-    let outcomes = Counter(label: "isthmus_worker_attempts_finished")
+    let outcomes = Counter(label: "isthmus_worker_attempts_finished_total")
 
     private let pause: MemoryPause
     private let logger: Logger

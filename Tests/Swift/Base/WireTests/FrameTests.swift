@@ -5,8 +5,7 @@ import Wire
 
 @Suite(.clockless) struct FrameTests {
     struct HandshakeValue: Decodable, Sendable {
-        let lowest: UInt16
-        let highest: UInt16
+        let version: UInt16
         let role: String
         let session: UInt64
         let epoch: UInt64
@@ -21,8 +20,7 @@ import Wire
             var expected = Handshake(
                 kind: kind, role: roles[value.role]!, session: SessionID(value.session),
                 epoch: Epoch(value.epoch), received: value.received, fields: value.fields.map(\.field))
-            expected.lowestVersion = value.lowest
-            expected.highestVersion = value.highest
+            expected.version = value.version
             #expect(expected.encoded().hex == vector.hex, "\(vector.name)")
             try withSpan(vector.bytes) { bytes in
                 try expectEqual(isHandshake(bytes), true)

@@ -87,6 +87,8 @@ import Wire
         let dependencies: [PayloadValue]
         let rank: Int8
         let devices: UInt64
+        let share: UInt16?
+        let concurrency, code: UInt32?
         let isCounted: Bool
         let predecessor: PredecessorValue?
         /// Only in `runInside`.
@@ -100,7 +102,7 @@ import Wire
 
         enum CodingKeys: String, CodingKey {
             case session, sequence, attempt, function, kind, resultCodec, mode, arguments, dependencies
-            case rank, devices, predecessor, worker
+            case rank, devices, share, concurrency, code, predecessor, worker
             case isCounted = "counted"
             case timeoutMilliseconds = "timeout_ms"
             case graceMilliseconds = "grace_ms"
@@ -108,10 +110,10 @@ import Wire
 
         var assignment: Assignment {
             let modes: [String: ExecutionMode] = [
-                "process": .process, "asyncio": .asyncio,
+                "process": .process, "asyncio": .asyncio, "actor": .actorHost,
             ]
             let codecs: [String: Codec] = ["pickle": .pickle, "neutral": .neutral, "raw": .raw]
-            return Assignment(
+            var assignment = Assignment(
                 attempt: AttemptID(
                     task: TaskID(session: SessionID(session), sequence: sequence), number: attempt),
                 function: function, kind: executorKinds[kind]!, resultCodec: codecs[resultCodec]!,
@@ -123,6 +125,10 @@ import Wire
                     return Assignment.Predecessor(
                         attempt: AttemptID(task: task, number: $0.attempt), dependency: $0.dependency)
                 })
+            assignment.deviceShare = share
+            assignment.concurrency = concurrency ?? 1
+            assignment.actorCode = code
+            return assignment
         }
     }
 

@@ -10,7 +10,7 @@ extension RecordTests {
         let part, offset: Int?
         let transfer: UInt64?
         let object: AttemptValue?
-        let codec, address, key: String?
+        let codec, address: String?
         let inline: Bool?
         let chunkPort: UInt16?
         let chunkKey: [UInt8]?
@@ -24,11 +24,11 @@ extension RecordTests {
             }
             let layout = ObjectLayout(
                 codec: Codec.allCases.first { "\($0)" == codec }!, isMainInline: inline!, sizes: sizes!)
-            let endpoint = address == "" ? nil : StoreEndpoint(address: address!, key: key!)
             return .offer(
                 TransferOffer(
                     transfer: transfer!, object: object!.object, permit: permit, layout: layout,
-                    endpoint: endpoint, sealed: chunkPort.map { SealedOffer(port: $0, key: chunkKey!) }))
+                    address: address == "" ? nil : address,
+                    sealed: chunkPort.map { SealedOffer(port: $0, key: chunkKey!) }))
         }
     }
 

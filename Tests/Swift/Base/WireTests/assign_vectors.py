@@ -60,6 +60,9 @@ def assignments() -> list[Json]:
         "predecessor": {"sequence": 4, "attempt": 2, "dependency": 1},
         "dependencies": [inline("neutral", b"\x2a"), NOTHING],
     }
+    sharing = plain | {"devices": 2, "share": 250}
+    actor = plain | {"mode": "actor", "concurrency": 3}
+    keeping = actor | {"code": 0}
     referring = plain | {"dependencies": [REFERENCE, inline("raw", b"small"), REFERENCE]}
     return [
         case("plain", record("assign", assign(plain)), plain),
@@ -73,4 +76,7 @@ def assignments() -> list[Json]:
         ),
         case("of values that the worker has", record("assign", assign(referring)), referring),
         case("behind another", record("assign", assign(following), flags=4), following, flags=4),
+        case("with a part of a device", record("assign", assign(sharing), flags=1), sharing, flags=1),
+        case("an actor", record("assign", assign(actor)), actor),
+        case("an actor that keeps its code", record("assign", assign(keeping)), keeping),
     ]

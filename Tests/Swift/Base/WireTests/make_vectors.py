@@ -60,8 +60,7 @@ def write(name: str, cases: list[Json]) -> None:
 
 def handshakes() -> None:
     hello: dict[str, Json] = {
-        "lowest": 1,
-        "highest": 1,
+        "version": 1,
         "role": "client",
         "session": SESSION,
         "epoch": 0,
@@ -107,12 +106,11 @@ def handshakes() -> None:
     write("welcome", [case("resumed", handshake(2, welcome), welcome)])
     refusal = hello | {
         "role": "scheduler",
-        "lowest": 2,
-        "highest": 3,
+        "version": 3,
         "fields": [
             field("code", "string", "version"),
-            field("field", "string", "protocol version"),
-            field("message", "string", "You speak version 1, this scheduler 2 to 3: update the client."),
+            field("field", "string", "version"),
+            field("message", "string", "the client speaks protocol 1, and the scheduler protocol 3"),
         ],
     }
     write("refusal", [case("version", handshake(3, refusal), refusal)])

@@ -13,8 +13,7 @@ def malformed() -> list[Json]:
     pack = struct.pack
     good = {"kind": "data", "records": 0, "session": 1, "epoch": 1, "number": 1, "acknowledged": 0}
     hello = {
-        "lowest": 1,
-        "highest": 1,
+        "version": 1,
         "role": "client",
         "session": 1,
         "epoch": 0,
@@ -35,7 +34,7 @@ def malformed() -> list[Json]:
         return bytes(copy)
 
     refused = [
-        ("frame", "version 2", changed(data, 0, 2)),
+        ("frame", "layout 2", changed(data, 0, 2)),
         ("frame", "kind 9", changed(data, 1, 9)),
         ("frame", "too many records", changed(data, 7, 1)),
         ("handshake", "layout 1", changed(handshake(1, hello), 0, 1)),

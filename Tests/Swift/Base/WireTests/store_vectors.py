@@ -44,7 +44,6 @@ OFFER: dict[str, Json] = {
     "inline": True,
     "sizes": [150, 3 << 20, 0],
     "address": "tcp://10.0.0.7:40123",
-    "key": "rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7",
 }
 READ: dict[str, Json] = {"kind": "read", "permit": PERMIT, "part": 1, "offset": 1 << 18}
 
@@ -57,8 +56,8 @@ def transfer_message(v: Json) -> bytes:
     out += struct.pack(
         f"<BBI{len(v['sizes'])}Q", CODECS[v["codec"]], v["inline"], len(v["sizes"]), *v["sizes"]
     )
-    for text in (v["address"].encode(), v["key"].encode()):
-        out += struct.pack("<H", len(text)) + text
+    address = v["address"].encode()
+    out += struct.pack("<H", len(address)) + address
     if "chunkPort" in v:
         out += struct.pack("<H", v["chunkPort"]) + bytes(v["chunkKey"])
     return out
@@ -95,7 +94,7 @@ def store_records() -> list[Json]:
     """The cases of store.json."""
     serve = {"kind": "serve", "transfer": 2**40, "object": OBJECT, "peer": OTHER, "shared": False}
     figures = [field(name, "unsigned", 1 << 30 + number) for number, name in enumerate(FIGURES)]
-    shared = OFFER | {"codec": "raw", "inline": False, "sizes": [2 << 20], "address": "", "key": ""}
+    shared = OFFER | {"codec": "raw", "inline": False, "sizes": [2 << 20], "address": ""}
     values = [
         ("keep", {"kind": "keep", "object": OBJECT, "size": 3 << 20}, 0),
         ("serve", serve, 0),
@@ -209,6 +208,6 @@ def malformed_messages() -> list[tuple[str, str, bytes]]:
         ("store", "unknown message", b"\x0a" + bytes(32)),
         ("store", "unknown transfer message", b"\x09" + bytes(8) + b"\x04" + bytes(28)),
         ("store", "offer of 4 billion parts", before_count + b"\xff" * 4 + bytes(16)),
-        ("store", "offer, key not UTF-8", offer[:-1] + b"\xff"),
+        ("store", "offer, address not UTF-8", offer[:-1] + b"\xff"),
         *(("store", name, store_message(value)) for name, value in values),
     ]

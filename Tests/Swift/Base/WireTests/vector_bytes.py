@@ -11,7 +11,7 @@ KINDS = {"python": 1, "swift": 2}
 ROLES = {"client": 1, "worker": 2, "driver": 3, "operator": 4, "scheduler": 5}
 FRAMES = {"data": 4, "acknowledge": 5, "resend": 6, "goodbye": 7, "piece": 8}
 STATUSES = {"value": 0, "exception": 1, "cancelled": 2, "lost": 3, "timedOut": 4, "refused": 5}
-MODES = {"process": 0, "asyncio": 2}
+MODES = {"process": 0, "asyncio": 2, "actor": 5}
 PARTS = {
     "value": 0,
     "standardOutput": 1,
@@ -101,7 +101,7 @@ def field_bytes(fields: list[Json]) -> bytes:
 
 
 def handshake(kind: int, v: Json) -> bytes:
-    head = struct.pack("<BBHHBB", 0, kind, v["lowest"], v["highest"], ROLES[v["role"]], 0)
+    head = struct.pack("<BBHHBB", 0, kind, v["version"], v["version"], ROLES[v["role"]], 0)
     numbers = struct.pack("<QQQI", v["session"], v["epoch"], v["received"], len(v["fields"]))
     return head + b"ISTHMUS\0" + numbers + field_bytes(v["fields"])
 
@@ -221,10 +221,12 @@ def assign(v: Json) -> bytes:
         len(v["dependencies"]),
     )
     if v["devices"]:
-        out += struct.pack("<Q", v["devices"])
+        out += struct.pack("<QI", v["devices"], v.get("share", 0))
     if v["predecessor"]:
         predecessor = v["predecessor"]
         out += struct.pack("<QII", predecessor["sequence"], predecessor["attempt"], predecessor["dependency"])
+    if v["mode"] == "actor":
+        out += struct.pack("<III", v["concurrency"], "code" in v, v.get("code", 0))
     return out + payload(v["arguments"]) + b"".join(payload(d) for d in v["dependencies"])
 
 

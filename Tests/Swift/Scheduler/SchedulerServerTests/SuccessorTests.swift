@@ -65,6 +65,37 @@ import Wire
         try await next.stop()
     }
 
+    @Test(arguments: [
+        (" was not run: the actor 1-1 was killed", "actor_ended_before_call"),
+        (
+            " may have begun, but the rest of it was not run: the actor 1-1 has ended",
+            "actor_ended_during_call"
+        ),
+        (" was not run: task 1-1, which it depends on, failed", ""),
+    ])
+    func aStoredOutcomeWithoutACodeGetsThatOfItsWording(words: String, code: String) async throws {
+        let cluster = try await TestCluster(state: state)
+        let (worker, client) = (try TestWorker(cluster).connected(), try TestClient(cluster).connected())
+        client.submit(1)
+        try client.peer.flush()
+        let assignment = try worker.assignment()
+        let detail = "task \(assignment.head.attempt.task)\(words)"
+        let summary = try NeutralValue.map([NeutralPair(.string("task"), .string("1-1"))]).encoded()
+        worker.finish(
+            assignment, status: .exception, reason: .dependencyFailed, [7], detail: detail, summary: summary)
+        try worker.peer.flush()
+        _ = try client.outcome()
+
+        let next = try await succeed(cluster, reading: state.current.commits)
+        let restored = try client.returning(to: next).expectedOutcome(1)
+        let facts = try NeutralValue(decoding: try #require(restored.parts.last).bytes)
+        #expect(facts["code"]?.string ?? "" == code)
+        #expect(facts["task"]?.string == "1-1")
+        #expect(restored.detail == detail)
+        #expect(restored.value == [7])
+        try await next.stop()
+    }
+
     @Test func aRestoredOutcomeNamesItsBackend() async throws {
         let cluster = try await TestCluster(state: state)
         let engines = try ["dask", "ray"].map {

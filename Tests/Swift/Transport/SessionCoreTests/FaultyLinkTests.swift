@@ -130,10 +130,10 @@ struct Pair {
         switch action {
         case .connect: side.connection += 1
         case .sendHello(let received):
-            send(.helloReceived(epoch: epoch, received: received, lowest: 1, highest: 1), side, true)
+            send(.helloReceived(epoch: epoch, received: received), side, true)
         case .sendWelcome(let received, _):
             let begun = side.session.begun
-            send(.welcomeReceived(epoch: epoch, received: received, version: 1, begun: begun), side, true)
+            send(.welcomeReceived(epoch: epoch, received: received, begun: begun), side, true)
         case .sendRefusal: send(.refusalReceived(hello: false), side, true)
         case .transmit(let number):
             let kept = side.kept[Int(number - side.firstKept)]

@@ -54,7 +54,7 @@ import Testing
                 now = now + delay
                 guard Epoch(epoch) >= session.epoch else { return answer(.deposed) }
                 absorb(.termsReceived(heartbeat: .zero, lease: .zero, silence: .zero, isDurable: isDurable))
-                absorb(.welcomeReceived(epoch: Epoch(epoch), received: 0, version: 1, begun: begun))
+                absorb(.welcomeReceived(epoch: Epoch(epoch), received: 0, begun: begun))
             }
         }
     }

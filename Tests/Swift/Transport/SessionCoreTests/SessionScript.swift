@@ -59,12 +59,11 @@ struct SessionScript: ~Copyable {
         case "lost": return .connectionLost
         case "hello":
             return .helloReceived(
-                epoch: Epoch(words["epoch"] ?? 0), received: words["received"] ?? 0,
-                lowest: UInt16(words["lowest"] ?? 1), highest: UInt16(words["highest"] ?? 1))
+                epoch: Epoch(words["epoch"] ?? 0), received: words["received"] ?? 0)
         case "grant": return .granted
         case "welcome":
             return .welcomeReceived(
-                epoch: epoch, received: words["received"] ?? 0, version: UInt16(words["version"] ?? 1),
+                epoch: epoch, received: words["received"] ?? 0,
                 begun: words["begun"] ?? 1)
         case "refusal": return .refusalReceived(hello: words.has("hello"))
         case "frame": return .frameClosed(bytes: Int(words.number ?? 0))

@@ -29,7 +29,7 @@ import Wire
     /// A worker does not have to wait for `ready` before it sends work.
     @Test func workThatArrivesWithTheGreetingIsKept() throws {
         let worker = try WorkerEnd()
-        worker.greet(wire: 1)
+        worker.greet()
         worker.assign(1)
         _ = try worker.channel.greeting()
         #expect(try worker.takeAttempt().attempt == WorkerEnd.attempt(1))
@@ -260,7 +260,7 @@ import Wire
         let worker = try WorkerEnd()
         worker.greet(wire: 9)
         let error = #expect(throws: ExecutorError.self) { try worker.channel.greeting() }
-        #expect(error?.description.contains("wire version 9") == true)
+        #expect(error?.description.contains("the worker speaks protocol 9") == true)
     }
 
     @Test func anotherRecordInsteadOfAGreetingIsNamed() throws {

@@ -36,7 +36,7 @@ final class WorkerEnd: Sendable {
     /// Creates an instance that has already sent its greeting.
     static func greeted() throws -> WorkerEnd {
         let end = try WorkerEnd()
-        end.greet(wire: 1)
+        end.greet()
         let greeting = try end.channel.greeting()
         #expect(greeting.worker == worker)
         #expect(greeting.bridge == "/the/bridge")
@@ -47,7 +47,7 @@ final class WorkerEnd: Sendable {
 
     func close() { socket.withLock { $0 = nil } }
 
-    func greet(wire: UInt64) {
+    func greet(wire: UInt64 = UInt64(ProtocolVersion.current)) {
         let fields = [
             Field("wire", .unsigned(wire)), Field("worker", .unsigned(Self.worker.rawValue)),
             Field("bridge", .string("/the/bridge")), Field("memory_max", .unsigned(0)),

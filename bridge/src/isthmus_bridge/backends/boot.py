@@ -62,7 +62,7 @@ def install(python: str, digest: str, package: bytes) -> str:
             try:
                 other = importlib.import_module("isthmus_bridge.backends.carrying").carried().digest
             except (ImportError, AttributeError, OSError):
-                other = "an older one"
+                other = "an unknown one"
             found.__carried__ = other
     if other != digest:
         return f"{sys.executable} has loaded another release of isthmus ({other}, not {digest}): restart it"

@@ -6,6 +6,7 @@ import os
 import sys
 
 import _isthmus
+import isthmus_bridge
 from isthmus_bridge import cancellation
 from isthmus_bridge.executors import own_client, suitability
 from isthmus_bridge.runtime import imports, output, path_order, program_modules
@@ -19,7 +20,7 @@ def prepare() -> None:
     """Install what tasks rely on. A Python that cannot run tasks tells the worker why, and exits."""
     path_order.arrange()
     own_client.lend()
-    if problem := suitability.unsupported_reason():
+    if problem := _protocol_mismatch() or suitability.unsupported_reason():
         _isthmus.failed(problem)
         os._exit(1)
     cancellation.install()
@@ -31,6 +32,17 @@ def prepare() -> None:
     output.flush_at_line_ends()
 
 
+def _protocol_mismatch() -> str:
+    """Executors compare the numbers themselves before they get here, except those of protocol 1."""
+    if hasattr(_isthmus, "PROTOCOL_VERSION"):
+        return ""
+    return (
+        f"the worker speaks protocol 1 (Isthmus 0.5.0 or earlier), and {isthmus_bridge.__path__[0]} speaks "
+        f"protocol {isthmus_bridge.PROTOCOL_VERSION}: install the same release of Isthmus for both, and "
+        "rebuild Swift programs with it"
+    )
+
+
 def report_ready() -> None:
     """Tell the worker that this executor takes work."""
     _isthmus.ready(
@@ -40,7 +52,6 @@ def report_ready() -> None:
             ("python_version", sys.version.split()[0]),
             ("cloudpickle", suitability.cloudpickle_version()),
             ("executable", sys.executable),
-            ("hosts", "1"),
             ("debugging", "1"),
         )
     )

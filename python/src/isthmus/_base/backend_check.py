@@ -6,15 +6,19 @@
 import sys
 from importlib.util import find_spec
 
+import isthmus_bridge
+
+from .protocol_version import PROTOCOL_VERSION, mismatch
+
 if sys.orig_argv[1:3] == ["-m", "isthmus.backend_worker"] and find_spec("cloudpickle") is None:
     sys.exit(
         f"isthmus.backend_worker: {sys.executable} has no cloudpickle: install isthmus and the packages of "
         "the engine there, or name another Python"
     )
 
-# An executor has loaded the bridge of its worker before any task runs.
-if "_isthmus" in sys.modules and "isthmus_bridge.base" not in sys.modules:
+# In an executor, the bridge is that of the worker, which may be another installation.
+_number = getattr(isthmus_bridge, "PROTOCOL_VERSION", 1)
+if _number != PROTOCOL_VERSION:
     raise ImportError(
-        f"this worker is of an older release than the package isthmus of {sys.executable}: upgrade the "
-        "worker, or install the worker's release of isthmus there"
+        mismatch(isthmus_bridge.__path__[0], _number, None, f"the package isthmus of {sys.executable}")
     )

@@ -62,7 +62,6 @@ FIELDS_MAX: Final = 256
 FIELD_NAME_BYTES_MAX: Final = 64
 FIELD_VALUE_BYTES_MAX: Final = 64 << 10
 MESSAGE_PARTS_MAX: Final = 1 << 20
-OPTION_SETS_PER_SESSION_MAX: Final = 4_096
 
 #: The highest priority. Priorities are strict, so a few levels are enough.
 PRIORITY_MAX: Final = 10
@@ -252,7 +251,7 @@ LEASE_SECONDS_MIN: Final = 3.0
 LEASE_SECONDS_MAX: Final = 2_000_000.0
 #: How often a client that uses TCP asks libzmq for the state of the connection.
 MONITOR_SECONDS: Final = 0.1
-#: Less between two looks at a connection may be libzmq's pings, which go on even if a scheduler hangs.
+#: Less between two looks at a connection may be keepalive probes, which go on if a scheduler hangs.
 PROGRESS_BYTES_MIN: Final = 512
 PROGRESS_SEGMENTS_MIN: Final = 3
 START_SECONDS: Final = 30.0

@@ -156,7 +156,6 @@ class Connection:
             keys, hello = access_of_task()
         check_address(address, keys, is_awaited=is_own_cluster(address))
         hello |= introduction(address, given.name, given.lease, given.durability, given.is_detached)
-        hello["warnings"] = True
         if given.discards:
             hello["discard"] = True
         if given.origin:
@@ -224,9 +223,8 @@ def _take_over(engine: Engine, lost: Engine) -> None:
     lost.link.ending.successor = weakref.ref(engine)
     ledger, old = engine.ledger, lost.ledger
     ledger.credit.grant(*old.credit.most)
-    ledger.services, ledger.labels_tasks = old.services, old.labels_tasks
+    ledger.labels_tasks = old.labels_tasks
     ledger.engines = [*old.engines, *old.backends.values()]
-    engine.outbox.forgets_options = lost.outbox.forgets_options
     # The next `flush` must not report that all tasks were accepted.
     ledger.lacking_task = old.lacking_task
     if old.detached and not old.has_accepted(old.sequence):
@@ -258,7 +256,7 @@ def _has_native_workers(engine: Engine) -> bool:
     from .._services import handle, nodes, steps
 
     is_of_task = any(one.is_open and engine_of(one) is engine for one in current.task_clients)
-    listing = steps.run(nodes.listing_by(handle.calls_in(engine, nodes.SERVICE, is_of_task=is_of_task)))
+    listing = steps.run(nodes.listing_by(handle.calls_in(engine, is_of_task=is_of_task)))
     return any(one.backend == "native" and one.python and one.slots for one in listing.nodes)
 
 

@@ -10,7 +10,6 @@ from isthmus_bridge.base.released_names import keep_released_names
 
 from .._base import current as _current
 from .._tasks.running_task import get_task, require_native
-from .._transport.addresses import needs_keys
 from ..client import AnyClient, Client
 from ..errors import ClusterError
 
@@ -117,11 +116,6 @@ def _connected() -> Client:
             "the worker of this task does not say where its scheduler is: give the address to "
             "`isthmus.Client(address)` in the task"
         )
-    if needs_keys(address):
-        from .._transport.task_keys import access_of_task, lacks_access
-
-        if access_of_task()[0] is None:
-            raise ClusterError(lacks_access("worker"))
     _task_clients[:] = [Client(address)]
     return _task_clients[0]
 

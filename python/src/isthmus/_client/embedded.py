@@ -223,7 +223,7 @@ class Cluster:
         self.folder = working_directory() if on is None else None
         self._is_hosted, self._stopped = on is not None, threading.Event()
         command = [str(binary), "up", "--embedded", "--directory", str(self.directory)]
-        #: Unless it is given, the cluster chooses it and says so when it is ready; older releases do not.
+        #: Unless it is given, the cluster chooses it and says so when it is ready.
         self.slots = slots
         #: Whether all its tasks run on this machine.
         self.shares_files = not backends and on is None
@@ -295,7 +295,7 @@ class Cluster:
                 raise ClusterError(f"no workers can run on {ready['error']}")
             self.address, self.control = str(ready["address"]), str(ready["control"])
             self.dashboard_url = Hyperlink(ready.get("dashboard", ""))
-            self._finishes_jobs = ready.get("finishes_jobs", False)
+            self._finishes_jobs = True
             self.slots = ready.get("slots", self.slots) or None
         except (ValueError, KeyError, TypeError):
             self._give_up(f"did not say where it listens: {line[:200]!r}")

@@ -22,7 +22,8 @@ _SESSION = Struct("<Q")
 _SESSION_FUNCTION = Struct("<QI")
 #: Session, sequence, attempt, function, kind, result codec, mode, rank, timeout, grace, dependencies.
 _ASSIGN = Struct("<QQIIBBBbIII")
-_DEVICES = Struct("<Q")
+#: The devices, and the share of one.
+_DEVICES = Struct("<QI")
 _PREDECESSOR = Struct("<QII")
 _OUTCOME = Struct("<QQIBBBBIIQII")
 _PART = Struct("<Q")

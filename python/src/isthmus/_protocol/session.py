@@ -39,8 +39,6 @@ Action = tuple[str, Any]
 class SessionPolicy:
     """Times in nanoseconds, and limits. Names and values are the same as in Limits.swift."""
 
-    lowest_version: int = 1
-    highest_version: int = 1
     heartbeat: int = 1_000 * MILLISECOND
     lease: int = 5_000 * MILLISECOND
     acknowledge_delay: int = 100 * MILLISECOND
@@ -91,17 +89,13 @@ class Session:
         if self.phase in ("greeting", "established"):
             self._retreat(now)
 
-    def welcome_received(self, epoch: int, received: int, version: int, now: int, begun: int = 0) -> None:
+    def welcome_received(self, epoch: int, received: int, now: int, begun: int = 0) -> None:
         """The scheduler has accepted the session, and has its frames up to `received`.
 
         `begun` identifies the scheduler's session with this id. If it differs from the previous welcome, the
         scheduler has dropped the session in the meantime and started a new one with the same id.
         """
         if self.phase != "greeting" or epoch < self.epoch:
-            return
-        if not self.policy.lowest_version <= version <= self.policy.highest_version:
-            self.actions += [("goodbye", None), ("disconnect", None)]
-            self._end("refused")
             return
         # If the peer has dropped the session, it would treat resent frames as new, and a task that must not
         # start twice could do so. Acknowledged frames are no longer stored, so a peer that lacks them cannot

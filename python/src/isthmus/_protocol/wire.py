@@ -14,6 +14,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from .._base import limits
+from .._base.protocol_version import PROTOCOL_VERSION, mismatch
 from .wire_fields import Bytes as Bytes
 from .wire_fields import FieldValue as FieldValue
 from .wire_fields import WireError as WireError
@@ -22,8 +23,8 @@ from .wire_fields import decode_fields as decode_fields
 from .wire_fields import encode_fields as encode_fields
 from .wire_fields import unpack as unpack
 
-LOWEST_VERSION: Final = 1
-HIGHEST_VERSION: Final = 1
+#: The first byte of every frame that is no handshake.
+FRAME_LAYOUT: Final = 1
 MAGIC: Final = b"ISTHMUS\0"
 
 HELLO, WELCOME, REFUSAL = 1, 2, 3
@@ -109,7 +110,7 @@ PLAIN_OUTCOME: Final = Struct("<BxHI8xQ4xHBB16xI4xB7xBBHI")
 #: The head of such an outcome, with the head of its part.
 PLAIN_HEAD_BYTES: Final = _OUTCOME_HEAD.size + _PART.size
 
-#: Version, kind, 0, records, session, epoch, number, acknowledged.
+#: Layout, kind, 0, records, session, epoch, number, acknowledged.
 pack_frame_header: Final = _FRAME.pack
 
 
@@ -117,17 +118,23 @@ class Handshake(NamedTuple):
     """A hello, welcome or refusal."""
 
     kind: int
-    lowest_version: int
-    highest_version: int
+    #: The protocol number of the sender.
+    version: int
     role: int
     session: int
     epoch: int
     received: int
     fields: dict[str, FieldValue]
 
+    def mismatch(self, own: str) -> str:
+        """Why this scheduler cannot serve the process that `own` names; empty if it has the same number."""
+        if self.version == PROTOCOL_VERSION:
+            return ""
+        return mismatch("the scheduler", self.version, self.fields.get("release"), own)
+
 
 class FrameHeader(NamedTuple):
-    """The header of a frame of version 1."""
+    """The header of a frame that is no handshake."""
 
     kind: int
     records: int
@@ -185,7 +192,7 @@ def encode_handshake(
 ) -> bytes:
     """Encode a hello whose fields are already encoded. Tests also use this for the scheduler's answers."""
     head = _HANDSHAKE.pack(
-        0, kind, LOWEST_VERSION, HIGHEST_VERSION, role, 0, MAGIC, session, epoch, received, count
+        0, kind, PROTOCOL_VERSION, PROTOCOL_VERSION, role, 0, MAGIC, session, epoch, received, count
     )
     return head + fields
 
@@ -193,7 +200,7 @@ def encode_handshake(
 def decode_handshake(data: Bytes) -> Handshake:
     """Decode a handshake frame, whose first byte is 0."""
     values = unpack(_HANDSHAKE, data, 0, "handshake")
-    zero, kind, lowest, highest, role, _, magic, session, epoch, received, count = values
+    zero, kind, version, _, role, _, magic, session, epoch, received, count = values
     if zero != 0 or kind not in (HELLO, WELCOME, REFUSAL):
         raise WireError(f"unknown handshake kind {kind}")
     if magic != MAGIC:
@@ -201,21 +208,21 @@ def decode_handshake(data: Bytes) -> Handshake:
     if not 1 <= role <= 5:
         raise WireError(f"unknown role {role}")
     fields, _ = decode_fields(data, _HANDSHAKE.size, count)
-    return Handshake(kind, lowest, highest, role, session, epoch, received, fields)
+    return Handshake(kind, version, role, session, epoch, received, fields)
 
 
 def encode_frame_header(
     kind: int, session: int, epoch: int, acknowledged: int, number: int = 0, records: int = 0
 ) -> bytes:
     """Encode the 40 bytes before the records."""
-    return _FRAME.pack(1, kind, 0, records, session, epoch, number, acknowledged)
+    return _FRAME.pack(FRAME_LAYOUT, kind, 0, records, session, epoch, number, acknowledged)
 
 
 def decode_frame_header(data: Bytes) -> FrameHeader:
-    """Decode the header of a frame of version 1."""
-    version, kind, in_pieces, records, session, epoch, number, acknowledged = unpack(_FRAME, data, 0, "frame")
-    if version != 1:
-        raise WireError(f"frame of protocol version {version}, this build speaks 1")
+    """Decode the header of a frame that is no handshake."""
+    layout, kind, in_pieces, records, session, epoch, number, acknowledged = unpack(_FRAME, data, 0, "frame")
+    if layout != FRAME_LAYOUT:
+        raise WireError(f"unknown frame layout {layout}")
     if not DATA <= kind <= PIECE:
         raise WireError(f"unknown frame kind {kind}")
     if records > limits.RECORDS_PER_FRAME_MAX:

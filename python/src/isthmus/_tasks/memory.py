@@ -71,7 +71,6 @@ def ask(submitter: Submitter, timeout: float | None = None) -> list[StoreMemory]
     """See `Client.memory`. Raises `ClusterError` if there is no answer within `timeout` seconds."""
     report = questions.ask(submitter, client_records.memory, timeout)
     try:
-        # Keys that a later scheduler has added are ignored.
         names = [field.name for field in fields(StoreMemory)]
         return [StoreMemory(*(store[name] for name in names)) for store in report]
     except (KeyError, TypeError) as error:

@@ -38,8 +38,6 @@ class _Shared(mmap.mmap):
     owner: HasFileno
     #: The size of the segment in bytes.
     count: int
-    #: Whether it may be filled again when nobody holds it. Releases up to 0.4.0 refuse such a segment.
-    is_reusable: bool
 
 
 def snapshot(data: Bytes) -> Bytes:
@@ -62,15 +60,15 @@ def joined(pieces: Sequence[Bytes]) -> Bytes:
 def _create(pieces: list[memoryview]) -> memoryview:
     count = sum(map(len, pieces))
     if refill := spares.claim(count):
-        view = _view(refill.claim, count, is_reusable=True)
+        view = _view(refill.claim, count)
         _fill(count, _refill_step(count), functools.partial(_copy_step, refill, pieces))
         return view.toreadonly()
     file = owning(mappings.memory_file(b"isthmus-value"))
     os.ftruncate(file.fileno(), count)
-    view = _view(file, count, is_reusable=False)
+    view = _view(file, count)
     _fill(count, limits.SEGMENT_FILL_STEP_BYTES, functools.partial(_write_step, file, view, pieces))
     if first := spares.keep(file, count):
-        return _view(first, count, is_reusable=True).toreadonly()
+        return _view(first, count).toreadonly()
     fcntl.fcntl(file, mappings.ADD_SEALS, mappings.SEALS_OF_SIZE | mappings.SEAL_WRITE)
     return view.toreadonly()
 
@@ -85,14 +83,13 @@ def _refill_step(count: int) -> int:
     return math.ceil(count / steps / mappings.HUGE_PAGE) * mappings.HUGE_PAGE
 
 
-def _view(file: HasFileno, count: int, *, is_reusable: bool) -> memoryview:
+def _view(file: HasFileno, count: int) -> memoryview:
     # A new descriptor has the lowest free number.
     if file.fileno() >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // limits.SEGMENT_DESCRIPTOR_SHARE:
         raise OSError("the program needs the remaining descriptors")
     pages = _Shared(-1, mappings.room(count), mappings.PRIVATE)
     pages.owner = file
     pages.count = count
-    pages.is_reusable = is_reusable
     return mappings.map_file(file.fileno(), pages, count)
 
 
@@ -163,12 +160,12 @@ def _copy_step(refill: Refill, pieces: list[memoryview], start: int, end: int) -
     mappings.madvise(address, length - length % mappings.HUGE_PAGE, mappings.DISCARD)
 
 
-def descriptor_of(view: memoryview, *, may_be_reusable: bool = True) -> int | None:
+def descriptor_of(view: memoryview) -> int | None:
     """The descriptor of a `snapshot` in a segment. It is valid while the view exists."""
     pages = view.obj
     if not isinstance(pages, _Shared) or pages.count != len(view):
         return None
-    return pages.owner.fileno() if may_be_reusable or not pages.is_reusable else None
+    return pages.owner.fileno()
 
 
 def view_of(descriptor: int) -> memoryview | None:

@@ -66,8 +66,6 @@ def owning(descriptor: int) -> HasFileno:
 class _Spares(SparePool[Spare]):
     """The segments of this process."""
 
-    _is_wanted = True
-
     def claim(self, count: int) -> Refill | None:
         """A segment of this size that nobody holds."""
         fitting = self.fitting(count)
@@ -84,7 +82,7 @@ class _Spares(SparePool[Spare]):
 
     def keep(self, file: HasFileno, count: int) -> HasFileno | None:
         """Seal and keep a new, filled file, and return its first claim. With None, it is unchanged."""
-        if not self._is_wanted or not self.makes_room(count) or not _is_supported():
+        if not self.makes_room(count) or not _is_supported():
             return None
         try:
             spare = Spare(file, count)
@@ -94,11 +92,6 @@ class _Spares(SparePool[Spare]):
             return None
         self.add(spare)
         return claim
-
-    def stop(self) -> None:
-        """Keep no more segments, because a scheduler of an older release would need their bytes."""
-        self._is_wanted = False
-        self._kept.clear()
 
 
 @functools.cache

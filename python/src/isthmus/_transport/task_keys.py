@@ -29,16 +29,7 @@ def access_of_task() -> tuple[Keys | None, dict[str, str | int]]:
             "user or container. Give it a client.key"
         ) from None
     fields: dict[str, str | int] = {"pass": worker_pass.decode(), "executor": int(executor)}
-    # The worker reports the end of an executor, so a task that keeps the GIL need not look dead. Only a
-    # scheduler that takes the worker's key is known to understand that report.
-    if own is None and os.getppid() == int(worker):
+    # The worker reports the end of an executor, so a task that keeps the GIL need not look dead.
+    if os.getppid() == int(worker):
         fields["lease_ms"] = int(limits.LEASE_SECONDS_MAX * 1_000)
     return own or Keys("client", public, secret, scheduler), fields
-
-
-def lacks_access(peer: str) -> str:
-    """What to say if the worker or the scheduler is too old."""
-    return (
-        f"the {peer} is of a release that gives tasks no access to their cluster: upgrade it, or start the "
-        "worker with ISTHMUS_CLIENT_KEY=FILE, a client.key"
-    )

@@ -24,7 +24,6 @@ from .._protocol.session import Session
 from .._protocol.wire import Bytes, Missing, WireError
 from . import segments, zmtp
 from .memory import allocate
-from .spares import spares
 
 #: The maximum size of one read. Longer frames are read directly into separate memory.
 _BUFFER_BYTES: Final = 128 << 10
@@ -73,7 +72,7 @@ class UnixChannel:
 
     def _reset(self) -> None:
         self.is_lost = self.has_unsent = False
-        self._greeted = self._ready = self._peer_takes_segments = self._peer_takes_reusable = False
+        self._greeted = self._ready = self._peer_takes_segments = False
         #: Segments whose headers have not been decoded. The buffer may have cut off one header.
         self._segments: deque[memoryview | None] = deque(maxlen=2)
         #: False while the effects of a read or write are not recorded. After an interrupt there, the stream
@@ -178,7 +177,7 @@ class UnixChannel:
         for index, attachment in enumerate(attachments):
             view = memoryview(attachment).cast("B")
             flags = zmtp.MORE if index < last else 0
-            descriptor = segments.descriptor_of(view, may_be_reusable=self._peer_takes_reusable)
+            descriptor = segments.descriptor_of(view)
             if descriptor is None or not self._peer_takes_segments:
                 parts += (zmtp.head(flags, len(view)), view)
             else:
@@ -465,9 +464,6 @@ class UnixChannel:
                 raise WireError(f"the ZMTP command {name!r} where READY belongs")
             if zmtp.ROUTER not in body:
                 raise WireError(f"a ZMTP peer that is no ROUTER: {body!r}")
-            self._peer_takes_reusable = zmtp.TAKES_REUSABLE in body
-            if zmtp.TAKES_SEGMENTS in body and not self._peer_takes_reusable:
-                spares.stop()
             self._ready, self._peer_takes_segments = True, zmtp.TAKES_SEGMENTS in body
             self.has_unsent = bool(self._unsent)
         elif name == b"PING":

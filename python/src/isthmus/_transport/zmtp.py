@@ -35,14 +35,12 @@ def command(name: bytes, body: bytes) -> bytes:
 ROUTER: Final = _property(b"Socket-Type", b"ROUTER")
 #: A peer with this property accepts frames with the flag `SEGMENT`.
 TAKES_SEGMENTS: Final = _property(b"X-Segments", b"")
-#: A peer with this property also accepts segments that their writer may fill again.
-TAKES_REUSABLE: Final = _property(b"X-Reusable", b"")
 
 
 def ready(*, takes_segments: bool) -> bytes:
     """The command that ends the handshake of a DEALER."""
     properties = _property(b"Socket-Type", b"DEALER") + _property(b"Identity", b"")
-    return command(b"READY", properties + (TAKES_REUSABLE + TAKES_SEGMENTS if takes_segments else b""))
+    return command(b"READY", properties + (TAKES_SEGMENTS if takes_segments else b""))
 
 
 def head(flags: int, size: int) -> bytes:

@@ -29,8 +29,6 @@ ACTOR_NAME_TAKEN: Final = "actor_name_taken"
 EXECUTOR_KILLED_FROM_OUTSIDE: Final = "executor_killed_from_outside"
 PACKAGES_NOT_INSTALLED: Final = "packages_not_installed"
 ACTOR_ENDED: Final = (ACTOR_ENDED_BEFORE_CALL, ACTOR_ENDED_DURING_CALL)
-#: Nobody sends this one: a worker that cannot install packages knows no codes either.
-_WORKER_TOO_OLD: Final = "worker_too_old_for_packages"
 #: Only outcomes with these reasons have codes that this client reads.
 _REASONS_WITH_CODES: Final = frozenset(
     map(wire.REASONS.index, ("dependencyFailed", "executorCrashed", "initializerFailed", "malformed"))
@@ -139,8 +137,7 @@ def describe(head: wire.OutcomeHead, backends: Mapping[int, str]) -> Outcome:
         waited=head.waited_microseconds / 1e6,
         ran=head.ran_microseconds / 1e6,
         detail=head.detail,
-        # A later version of the scheduler may know further reasons.
-        choice=wire.CHOICES[why] if has_run and why < len(wire.CHOICES) else None,
+        choice=wire.CHOICES[why] if has_run else None,
         estimate=head.estimate_microseconds / 1e6 or None,
         cpu=None if head.cpu_microseconds is None else head.cpu_microseconds / 1e6,
     )
@@ -168,26 +165,7 @@ def head_of(raw: RawOutcome) -> wire.OutcomeHead:
 
 def code_of(head: wire.OutcomeHead) -> str:
     """The code of an outcome whose head is from `decode` or `head_of`; empty if it has none."""
-    code = _facts_in(head.summary).get("code") if isinstance(head, _CodedHead) else None
-    return _code_by_released_wording(head) if code is None else str(code)
-
-
-def _code_by_released_wording(head: wire.OutcomeHead) -> str:
-    """Schedulers and workers of earlier releases send no code, and stored outcomes may have none."""
-    reason, detail = wire.REASONS[head.reason], head.detail
-    if reason == "dependencyFailed":
-        task, _, why = detail.partition(" was not run: ")
-        if why.startswith("the actor "):
-            return ACTOR_ENDED_DURING_CALL if " may have begun" in task else ACTOR_ENDED_BEFORE_CALL
-    elif reason == "executorCrashed" and "(SIGKILL" in detail:
-        return EXECUTOR_KILLED_FROM_OUTSIDE
-    elif reason == "initializerFailed" and detail.endswith("'packages_need_a_newer_worker'"):
-        return _WORKER_TOO_OLD
-    elif reason == "initializerFailed" and detail.startswith("the packages"):
-        return PACKAGES_NOT_INSTALLED
-    elif reason == "malformed" and "exists already" in detail:
-        return ACTOR_NAME_TAKEN
-    return ""
+    return str(_facts_in(head.summary).get("code", "")) if isinstance(head, _CodedHead) else ""
 
 
 def is_name_taken(error: errors.TaskRefused) -> bool:
@@ -197,7 +175,7 @@ def is_name_taken(error: errors.TaskRefused) -> bool:
 
 def is_of_packages(head: wire.OutcomeHead) -> bool:
     """Whether a worker could not install the client's packages, as opposed to running its initializer."""
-    return code_of(head) in (PACKAGES_NOT_INSTALLED, _WORKER_TOO_OLD)
+    return code_of(head) == PACKAGES_NOT_INSTALLED
 
 
 def status(raw: RawOutcome) -> int:
@@ -355,10 +333,7 @@ def _allowed(seconds: float | None) -> str:
 
 def initializer_words(head: wire.OutcomeHead) -> str:
     """The message for a failed initializer."""
-    detail = head.detail
-    if code_of(head) == _WORKER_TOO_OLD:
-        return f"the packages cannot be installed by a worker of an earlier release: upgrade it ({detail})"
-    return detail or "the initializer failed: no details"
+    return head.detail or "the initializer failed: no details"
 
 
 def remote_traceback(text: str) -> Exception:

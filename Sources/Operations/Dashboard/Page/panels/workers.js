@@ -44,7 +44,7 @@ function state({ state, paused = [] }) {
     return isPaused ? withNote(badge("paused", "warn"), paused.join(", ")) : badge(state, TONES[state]);
 }
 
-/** Engines and older workers do not report their usage. */
+/** Engines do not report their usage. */
 const used = (cell) => ({ usage }) => usage ? cell(usage) : "–";
 const disk = ({ disk_share: share, disk_free_bytes: free }) =>
     share || free ? withNote(percent(share), `${bytes(free)} free`) : "–";

@@ -14,7 +14,6 @@ import subprocess
 import sys
 import time
 
-WIRE = 1
 READY, FAILED, FINISHED, RETURNED = 65, 66, 33, 35
 GREETING, ASSIGN, RETRACT, STOP, FUNCTION, SETUP, FORGET, SHUTDOWN = 64, 50, 51, 52, 49, 53, 54, 67
 DEVICES = 68
@@ -92,16 +91,17 @@ class Executor:
         kind, flags, attached, size = struct.unpack("<BBHI", header)
         body = self.stream.read(size)
         if kind == ASSIGN and flags & 1:
-            # Skip the mask of devices. Their names were sent in a separate record.
-            body = body[:40] + body[48:]
+            # Skip the mask of devices and the share. Their names were sent in a separate record.
+            body = body[:40] + body[52:]
         parts = [self.stream.read(struct.unpack("<Q", self.stream.read(8))[0]) for _ in range(attached)]
         return kind, body, parts
 
     def run(self) -> None:
         """Perform the handshake, then process records."""
-        self.read()
+        _, greeting, _ = self.read()
+        (wire,) = struct.unpack_from("<Q", greeting, greeting.index(b"wire") + 4)
         self.say(NOTHING)
-        fields = [field("wire", WIRE), field("pid", os.getpid()), field("functions", "echo\nsleep")]
+        fields = [field("wire", wire), field("pid", os.getpid()), field("functions", "echo\nsleep")]
         self.send(record(READY, struct.pack("<II", len(fields), 0) + b"".join(fields)))
         while True:
             if self.waiting:
@@ -145,6 +145,7 @@ class Executor:
 
     def attempt(self, body: bytes, parts: list[bytes]) -> None:
         """Execute the command in the arguments of an attempt."""
+        os.pwrite(4, body[:16], 24)
         self.say(ATTEMPT)
         attempt = body[:20]
         _, form, _, size = struct.unpack_from("<BBHI", body, 40)

@@ -222,7 +222,7 @@ def unschedule(self: Owner, name: str) -> bool:
 
 
 def nodes(self: Owner) -> list[NodeInfo]:
-    """The workers that are in the cluster now. Raises `ServiceError` if the scheduler is too old."""
+    """The workers that are in the cluster now."""
     from ..._services import nodes, steps
 
     return steps.run(nodes.listing(self)).nodes

@@ -25,7 +25,7 @@ class Peer:
     cloudpickle: str = ""
     #: The engine for which it stands.
     backend: str = ""
-    #: Whether it knows the questions, and why it has not answered one.
+    #: Whether it takes questions, which the worker of an engine does not, and why it has not answered one.
     answers: bool = True
     trouble: str = ""
     version: str = ""

@@ -27,7 +27,7 @@ class DriverWorker:
         self._supervisor = Supervisor(engine, owns_engine=not place)
         self._backend, self._schedulers, self._problem = backend, asked.scheduler, ""
         self._start_at = math.inf
-        given = os.environ.get("ISTHMUS_WORKER_COMMAND", "").splitlines() if asked.embedded else []
+        given = list(asked.worker_command)
         self._command = given or [sys.executable, "-m", "isthmus", "worker"]
         self._command += ["--keys", asked.keys] if asked.keys else []
         self._command += [f"--label={label}" for label in asked.label]

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from ..._base import limits
+from ..._base.protocol_version import RELEASE_FIELD
 from ..._protocol import wire
 from ..._protocol.session import Session
 from ..._transport.search import NOT_LEADING, Search, number
@@ -178,12 +179,13 @@ class WorkerLink:
         if handshake.session != session.identity:
             return
         fields = handshake.fields
-        if handshake.kind == wire.WELCOME:
+        if problem := handshake.mismatch("this backend"):
+            self._end("version", problem)
+            session.refusal_received(False, now)
+        elif handshake.kind == wire.WELCOME:
             self._search.welcomed(fields)
             begun = number(fields, "begun", 0)
-            session.welcome_received(
-                handshake.epoch, handshake.received, handshake.lowest_version, now, begun
-            )
+            session.welcome_received(handshake.epoch, handshake.received, now, begun)
         elif handshake.kind == wire.REFUSAL and fields.get("code") in NOT_LEADING:
             self._search.turned_away(session, str(fields["code"]), now)
         elif handshake.kind == wire.REFUSAL:
@@ -227,7 +229,7 @@ class WorkerLink:
 
     def _greeting(self) -> bytes:
         session = self._session
-        fields = {**self._hello, **session.hello_fields()}
+        fields = {**self._hello, **RELEASE_FIELD, **session.hello_fields()}
         return wire.encode_handshake(
             wire.HELLO, session.identity, session.epoch, session.received, wire.encode_fields(fields),
             len(fields), wire.ROLE_WORKER,

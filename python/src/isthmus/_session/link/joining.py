@@ -13,6 +13,7 @@ from functools import partial
 from typing import Final
 
 from ..._base import limits
+from ..._base.protocol_version import RELEASE_FIELD
 from ..._protocol import wire
 from ..._protocol.session import Session
 from ..._transport.addresses import is_own_cluster
@@ -65,7 +66,7 @@ class Joining:
 
     def greeting(self, session: Session) -> bytes:
         """The next hello."""
-        fields = {**self._hello, **session.hello_fields()}
+        fields = {**self._hello, **RELEASE_FIELD, **session.hello_fields()}
         encoded = wire.encode_fields(fields, _MANDATORY)
         return wire.encode_handshake(
             wire.HELLO, session.identity, session.epoch, session.received, encoded, len(fields)
@@ -89,7 +90,11 @@ class Joining:
         """Process a welcome or a refusal. If the link has ended, returns what a new one has to repeat."""
         if handshake.session != session.identity or session.phase == "ended":
             return None
-        if handshake.kind == wire.REFUSAL:
+        # Whatever such a scheduler answers, even that it is a standby, it will never serve this client.
+        if problem := handshake.mismatch("this client"):
+            self._ending.fail(VersionMismatch(problem, "version", "version"))
+            session.refusal_received(False, now)
+        elif handshake.kind == wire.REFUSAL:
             if handshake.fields.get("code") == "session" and self.history is not None:
                 return self.history
             self._refused(handshake.fields, session, now)
@@ -129,13 +134,11 @@ class Joining:
             number(fields, "bytes", limits.CREDIT_BYTES_DEFAULT),
         )
         ledger.uploads.above = number(fields, "upload_bytes", limits.PAYLOAD_BYTES_MAX)
-        ledger.services = str(fields.get("services", "")).split()
         ledger.hosts = str(fields.get("hosts", "")).split()
         # A scheduler that was restarted does not know its engines until they are back.
         ledger.engines = [
             *{*ledger.engines, *ledger.backends.values(), *str(fields.get("engines", "")).split()}
         ]
-        self._outbox.forgets_options = "forgets_options" in fields
         self._outbox.suspends = fields.get("suspends") is True
         self._outbox.allows_direct = fields.get("direct") is True
         self._outage.expect_return(number(fields, "outage_ms", 0) / 1_000)
@@ -147,7 +150,7 @@ class Joining:
         begun = number(fields, "begun", 0)
         # No calls in this line; see `interrupts`.
         self._begun, self.is_returning, ledger.returns = begun, False, ledger.returns + self.is_returning
-        session.welcome_received(welcome.epoch, welcome.received, welcome.lowest_version, now, begun)
+        session.welcome_received(welcome.epoch, welcome.received, now, begun)
 
     def _refused(self, fields: Mapping[str, wire.FieldValue], session: Session, now: int) -> None:
         code, field, message = (str(fields.get(name, "")) for name in ("code", "field", "message"))
@@ -158,14 +161,10 @@ class Joining:
             # A scheduler that stops refuses new sessions, and the next one may take this one.
             self._search.refused(session, f"refuses this client: {message}", now)
             return
-        if field == "role" and "pass" in self._hello:
-            from ..._transport.task_keys import lacks_access
-
-            message += f"; {lacks_access('scheduler')}"
         if code == "session" and self.welcomed:
             self._ending.session_forgotten()
         elif code != "hello":
-            kind = VersionMismatch if code in ("version", "python", "cloudpickle") else SessionRefused
+            kind = VersionMismatch if code in ("python", "cloudpickle") else SessionRefused
             about = f"{code}: {field}" if field and field != code else code
             self._ending.fail(kind(f"the scheduler refused this client ({about}). {message}", code, field))
         session.refusal_received(code == "hello", now)

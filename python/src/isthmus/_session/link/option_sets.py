@@ -18,13 +18,11 @@ from ...options import TaskOptions
 class OptionSet:
     """Options with their encoding. Raises `LimitExceeded` if the protocol cannot hold them."""
 
-    __slots__ = ("callee", "encoded", "given", "is_stream", "unnamed")
+    __slots__ = ("callee", "encoded", "given", "is_stream")
 
-    def __init__(self, given: TaskOptions, unnamed: OptionSet | None = None) -> None:
+    def __init__(self, given: TaskOptions) -> None:
         self.given = given
         self.encoded = client_records.option_fields(given.fields())
-        #: The user's own options, if these only add a name for listings.
-        self.unnamed = unnamed
         role = given.role
         #: The id of the actor that is called, or "", and whether the call is a stream.
         self.callee, self.is_stream = (role.callee or "", role.is_stream) if role else ("", False)
@@ -46,4 +44,4 @@ def with_name(options: OptionSet, name: str) -> OptionSet:
         return options
     # The user has not chosen it as a name for tasks, so it must not fail the call.
     shown = name[: limits.TASK_NAME_CHARACTERS_MAX].encode(errors="replace").decode()
-    return OptionSet(replace(options.given, name=shown), options)
+    return OptionSet(replace(options.given, name=shown))

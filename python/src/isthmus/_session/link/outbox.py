@@ -10,7 +10,6 @@ from typing import NamedTuple
 from ..._base import limits
 from ..._base.folder import FolderWatch
 from ..._protocol import client_records, wire
-from ...errors import LimitExceeded
 from ..ledger import Ledger
 from .option_sets import DEFAULTS, OptionSet
 
@@ -66,9 +65,7 @@ class Outbox:
         #: These encodings, oldest first and without the defaults, and the number of the last.
         self._option_sets: deque[bytes] = deque()
         self._options = 0
-        #: Whether the scheduler knows the record `forget options`.
-        self.forgets_options = False
-        #: Whether it knows the record `suspend`.
+        #: Whether the scheduler lets this session suspend its tasks.
         self.suspends = False
         #: Whether it offers direct calls.
         self.allows_direct = False
@@ -230,11 +227,6 @@ class Outbox:
                 self._ledger.labels_tasks = True
             last = self._options
             is_full = len(kept) >= limits.OPTION_SETS_KEPT_MAX
-            if is_full and not self.forgets_options:
-                if options.unnamed is not None:
-                    return self.define_options(options.unnamed)
-                self._check_room_for_options()
-                is_full = False
             number = last % limits.DEFINITION_NUMBER_MAX + 1
             new = [client_records.forget_options(numbers[kept[0]])] if is_full else []
             new.append(client_records.define_options(number, encoded))
@@ -251,10 +243,3 @@ class Outbox:
         if self.size >= limits.FRAME_BYTES:
             self.close_frame()
         return number
-
-    def _check_room_for_options(self) -> None:
-        if len(self.option_numbers) >= limits.OPTION_SETS_PER_SESSION_MAX:
-            raise LimitExceeded(
-                f"more than option_sets_per_session_max ({limits.OPTION_SETS_PER_SESSION_MAX}) different "
-                "sets of options, and the scheduler is too old to forget any: upgrade it"
-            )
