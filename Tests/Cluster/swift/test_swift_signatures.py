@@ -123,7 +123,7 @@ def test_values_come_back_equal(shop, functions, item):
     assert functions.options_(kinds).result() == kinds
     tree = shop.Folder([shop.Link(shop.Folder([], "inner"), 1)], "outer")
     assert functions.sameFolder(tree, shop.Chain(shop.Chain())).result() == tree
-    partly = shop.Partly({"number": {"_0": 1}}, 5, [1, 3], 2)
+    partly = shop.Partly({"number": {"_0": 1}}, 5, range(1, 3), 2)
     assert functions.partly(partly).result() == partly
 
 
@@ -132,8 +132,9 @@ def test_odd_names_and_texts_work(functions, item):
     assert list(functions.map.call_2_odd_names([1], time_out=[3])) == [[1, None, 3]]
     text = '""" \\N{ \0 \r é\u2028\n\n# type: ignore\n\\"'
     assert re.sub(r"\n +", "\n", inspect.getdoc(functions.call_2_odd_names)) == text
-    for route in ({"from": "a", "first-item": item}, {"from": "a"}, None):
+    for route in ({"from": "a", "first-item": item}, {"from": "a", "first-item": None}, None):
         assert functions.lambda_(route).result() == route
+    assert functions.lambda_({"from": "a"}).result() == {"from": "a", "first-item": None}
     names = identifiers(["a-b", "a_b", "map", "map_", "__x", "+", "\ufb01"], ["map"], "call")
     assert names == ["a_b_", "a_b", "map__", "map_", "x", "call_", "fi"]
 

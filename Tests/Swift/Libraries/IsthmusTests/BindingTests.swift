@@ -88,7 +88,7 @@ struct BindingTests {
     }
 
     @Test func `Each kind of parameter arrives`() async throws {
-        #expect(try await shop.spread(1) == "1 2 1.0 [] []")
+        #expect(try await shop.spread(1) == "1 2 1 [] []")
         #expect(try await shop.label(floor: nil) == "{'floor': None}")
         let all = try await shop.spread(1, c: 5, rest: ["a/b"], wrap: ["b": [.paper, .ribbon]])
         #expect(all == "1 2 5.0 ['b'] [('b', 3)]")

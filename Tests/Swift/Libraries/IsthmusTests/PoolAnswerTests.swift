@@ -16,9 +16,12 @@ import Testing
     func `Submitting does not wait for the answer of a pool`(serving: ServingOptions?) async throws {
         let client = try await SharedCluster.client
         let pool = try await model.pool(serving: serving)
-        var texts: [RemoteTask<String>] = []
+        var answers: [RemoteTask<String>] = []
         for _ in 0..<2 {
-            let held = try await client.submit(Self.text, model.hold(pool), as: String.self)
+            answers.append(try await client.submit(Self.text, model.hold(pool), as: String.self))
+        }
+        var texts: [RemoteTask<String>] = []
+        for held in answers {
             let echoed = try await pool.call("echo", held, as: String.self)
             texts.append(try await client.submit(Self.text, [echoed], as: String.self))
         }
