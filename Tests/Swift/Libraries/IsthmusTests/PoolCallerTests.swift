@@ -80,7 +80,8 @@ import Testing
             calls.append(try await second.call("double", first.call("double", number, as: Int.self)))
         }
         for (call, wanted) in zip(calls, [4, 8, 12]) { #expect(try await call.value == wanted) }
-        #expect(model.numbers("batches") == [1, 1, 1, 3])
+        // The calls do not wait for each other, so the first pool may form any batches.
+        #expect(model.numbers("batches").last == 3)
         for pool in [first, second] { try await pool.close() }
     }
 
