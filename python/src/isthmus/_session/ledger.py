@@ -59,7 +59,7 @@ class Ledger(TaskTable):
         "direct", "engines", "failures", "functions_lock", "has_failed", "has_unfetched", "hosts", "inner",
         "kept", "labels_tasks", "lacking_task", "last_call", "lead_lock", "leaves_tasks", "link_lock",
         "outbox_lock", "questions", "refusal", "released", "releases_large", "reports", "requests", "returns",
-        "sequence", "services", "session", "ships_code", "unanswered", "uploads",
+        "sequence", "session", "ships_code", "unanswered", "uploads",
     )  # fmt: skip
 
     def __init__(self, call_back: Callable[[Any, Callbacks], None], session: int = 0) -> None:
@@ -108,8 +108,7 @@ class Ledger(TaskTable):
         #: The record of each, and its answer; None until it arrives. A call adds and removes its own entries.
         self.questions: dict[int, bytes] = {}
         self.reports: dict[int, bytes | None] = {}
-        #: The services of the scheduler, the calls once there are any, and the number of the last call.
-        self.services: Sequence[str] = ()
+        #: The calls of services once there are any, and the number of the last call.
         self.calls: OpenCalls | None = None
         self.last_call = 0
         #: Exists once an actor was called.
