@@ -10,6 +10,7 @@ import functools
 import os
 import shutil
 import subprocess
+import sys
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
@@ -66,6 +67,10 @@ NEEDS = {
     "conda": _files("conda/bin/python", f"install micromamba, mamba or conda, and {_RETRY}"),
     "cpython-tests": _files(
         "pythons/*/.has-tests", "install a Python that has its package `test`, for example with pyenv"
+    ),
+    "gpu": Need(
+        lambda: _works(sys.executable, "-c", "import torch; assert torch.cuda.is_available()"),
+        "use a machine with an NVIDIA GPU, and install PyTorch for CUDA",
     ),
     "iproute2": _programs("iproute2, which Fedora calls iproute and iproute-tc", "ip", "ss", "tc"),
     "ipv6": Need(

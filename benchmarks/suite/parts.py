@@ -146,6 +146,8 @@ PARTS = [
     Part("failover", "Failover", 70, ["benchmarks.durability --only failover"]),
     # Its figures change only with the protocol, so a run that is cut short loses least by it.
     Part("gossip", "Gossip", 150, ["benchmarks.gossip"]),
+    Part("cores", "Short tasks on many cores", 200, ["benchmarks.cores"], is_usual=False),
+    Part("gpu", "A GPU", 150, ["benchmarks.gpu"], is_usual=False),
     Part("regret", "The choice of a backend", 300, ["benchmarks.regret"], is_usual=False),
     Part("jobs", "Short and waiting jobs", 360, ["benchmarks.jobs"], is_usual=False),
     Part("steps", "Steps of jobs", 240, ["benchmarks.steps"], is_usual=False),
