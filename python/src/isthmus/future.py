@@ -10,7 +10,7 @@ from __future__ import annotations
 import sys
 import threading
 from collections.abc import Callable, Generator
-from concurrent.futures import InvalidStateError
+from concurrent.futures import CancelledError, InvalidStateError
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, PENDING, RUNNING
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -296,7 +296,9 @@ class Future(FutureInternals[T], pickling.Dependency):
 
 
 def sized(future: Future[Any], size: int) -> Future[Any]:
-    """The future of a pool's call, which is about to get a task that uses this much credit."""
+    """A provisional future, which is about to get a task that uses this much credit."""
+    if future._state == CANCELLED_AND_NOTIFIED:
+        raise CancelledError
     future._size = size
     return future
 

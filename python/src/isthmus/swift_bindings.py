@@ -24,6 +24,7 @@ from ._base.durations import Duration
 from ._client.methods.actors import recipe_of
 from ._services.streams.stream import Stream
 from ._session.task_table import VALUE
+from ._tasks.held_calls import HeldFuture
 from .errors import ResultNotLoadable
 from .future import Future
 from .options import swift
@@ -142,7 +143,12 @@ class _TypedBatchedFuture(_TypedFuture, BatchedFuture[Any]):
     __slots__ = ()
 
 
+class _TypedHeldFuture(_TypedFuture, HeldFuture[Any]):
+    __slots__ = ()
+
+
 _TYPED: Final[dict[type, type[Future[Any]]]] = {
+    HeldFuture: _TypedHeldFuture,
     QueuedFuture: _TypedQueuedFuture,
     BatchedFuture: _TypedBatchedFuture,
 }

@@ -27,6 +27,8 @@ class About:
     uses_hints: bool = False
     #: For a member of a pool with a name: the digest of what it was made from.
     version: str = ""
+    #: Whether its calls may pass those that wait for their arguments.
+    is_unordered: bool = False
 
     @property
     def text(self) -> str:
@@ -42,17 +44,19 @@ class About:
             facts["hints"] = True
         if self.version:
             facts["version"] = self.version
+        if self.is_unordered:
+            facts["unordered"] = True
         return json.dumps(facts, separators=(",", ":"))
 
 
-def about_constructor(constructor: Any, *, repeats_calls: bool) -> About:
+def about_constructor(constructor: Any, *, repeats_calls: bool, is_unordered: bool = False) -> About:
     """Describe the actor that a constructor will make."""
     if isinstance(constructor, SwiftFunction):
-        return About(True, constructor.name, None, repeats_calls)
+        return About(True, constructor.name, None, repeats_calls, is_unordered=is_unordered)
     kind = actors.class_of(constructor)
     methods = None if kind is None or hasattr(kind, "__getattr__") else tuple(actors.method_names(kind))
     name = function_name(constructor).rpartition("<locals>.")[2][:TASK_NAME_CHARACTERS_MAX]
-    about = About(False, name, methods, repeats_calls)
+    about = About(False, name, methods, repeats_calls, is_unordered=is_unordered)
     return about if len(about.text) <= limits.ABOUT_BYTES_MAX else replace(about, methods=None)
 
 
@@ -65,6 +69,8 @@ def read_about(text: str) -> About:
         # The second is Swift's spelling. Both are in stored state.
         repeats = facts.get("repeat_calls", facts.get("repeat")) is True
         is_swift, uses_hints = facts["language"] == "swift", facts.get("hints") is True
-        return About(is_swift, str(facts["type"]), names, repeats, uses_hints, str(facts.get("version", "")))
+        version = str(facts.get("version", ""))
+        is_unordered = facts.get("unordered") is True
+        return About(is_swift, str(facts["type"]), names, repeats, uses_hints, version, is_unordered)
     except (ValueError, TypeError, LookupError, AttributeError):
         raise ValueError(f"{text!r:.200} does not describe an actor") from None

@@ -16,6 +16,7 @@ from isthmus_bridge.tasks import actors
 
 from .._services.handle import calls_of, check_integer, check_name
 from .._session.threads.engine import Engine
+from .._tasks.held_calls import has_task
 from .._tasks.owner import engine_of
 from .._tasks.shipping.shipment import Code, of_engine
 from .._tasks.task import TaskFunction
@@ -85,7 +86,9 @@ class Recipe:
         if not callable(constructor) or getattr(constructor, "never_chunked", False):
             raise TypeError(f"an actor is made from a class or from swift(name), not from {constructor!r}")
         self._client, self._constructor, self._settings = client, constructor, settings
-        self._about = about_constructor(constructor, repeats_calls=settings.repeat_calls)
+        self._about = about_constructor(
+            constructor, repeats_calls=settings.repeat_calls, is_unordered=not settings.ordered
+        )
         options = on_hosted_workers(engine_of(client), options)
         self._changes = call_options(options)
         check_call_options(self._changes, repeats_calls=settings.repeat_calls)
@@ -217,7 +220,8 @@ class Recipe:
             number = of_engine[engine].restart_with(code, engine)
             options = options | {"role": options["role"]._replace(code=number)}
         host: Future[Any] = owner.options(**options).submit(self._constructor, *args, **kwargs)
-        if not host.sequence:
+        # Its handle needs the id of its task.
+        if not has_task(host):
             host.result()
         engine.hosts.add(host.sequence)
         # Gangs and batch inference wait for room on purpose, and say so themselves.

@@ -14,6 +14,7 @@ from isthmus_bridge.base.client_features import hooks
 from .._base.durations import Duration
 from .._services.handle import check_integer
 from .._services.steps import checked_timeout
+from .._session.future_internals import with_causes
 from .._session.threads.engine import Engine
 from .._session.threads.waiting import Condition
 from .._tasks.owner import engine_of
@@ -97,7 +98,7 @@ class Feeder:
             lambda: (bool(pending) and pending[0].done()) or (depth > 0 and self.has_room(depth))
         )
         if not self.engine().wait_for(over, _left(deadline)):
-            raise FutureTimeoutError("a result of map did not arrive in time")
+            raise FutureTimeoutError(with_causes("a result of map did not arrive in time", pending))
 
 
 class ActorFeeder(Feeder):

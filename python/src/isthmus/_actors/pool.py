@@ -72,8 +72,8 @@ class ActorPool:
         """Call the method with this name on one of the actors. Raises `PoolFull` if `max_waiting` calls wait.
 
         The call becomes a task when an actor takes it. Passing its future to another task sends it at once,
-        and so does reading its `task_id`. In a pool with `serving`, the first waits until the call has ended,
-        and the id is empty until it is sent.
+        and so does reading its `task_id`. In a pool with `serving`, the call keeps its place instead: the
+        other task waits in this process until the call has ended, and the id is empty until the call is sent.
         """
         return self._calls.submit(method, args, kwargs)
 

@@ -12,7 +12,8 @@ from isthmus_bridge.tasks import actors
 from .._base import current
 from .._services.streams.reader import Reader
 from .._session.task_table import label_of
-from .._tasks.owner import engine_of
+from .._tasks.held_calls import has_task
+from .._tasks.owner import engine_of, session_of
 from ..errors import ForkedClientError, RemoteError, ServiceError
 from ..future import Future
 from ..options import ActorRole, SwiftFunction, TaskOptions
@@ -85,7 +86,8 @@ class Target:
         client, about = self.client(), self.about
         given = {name: value for name, value in self.changes.items() if value is not None}
         defaults = {"idempotent": about.repeats_calls, "name": f"{about.type}.{method}"}
-        view = client.options(**defaults | given, role=ActorRole(callee=self.id))
+        role = ActorRole(callee=self.id, is_unordered=about.is_unordered)
+        view = client.options(**defaults | given, role=role)
         # `wait_for_calls` finds the calls by their labels.
         engine_of(client).ledger.labels_tasks = True
         is_current = client is self._viewed and len(self._views) < limits.METHOD_VIEWS_MAX
@@ -106,6 +108,8 @@ class Target:
         for feed in list(engine.feeds):
             if isinstance(feed, Reader) and is_call(feed.task):
                 feed.stop(RuntimeError("the actor was closed before the stream had ended: read it before"))
+        for future in filter(is_call, session_of(self.client()).held.unsent()):
+            has_task(future)
         for future in filter(is_call, reversed(list(engine.table.values()))):
             # A pool's probe holds up nothing.
             if engine.hosts.without([future.sequence]):

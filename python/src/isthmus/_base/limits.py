@@ -292,3 +292,8 @@ DEVICES_PER_WORKER_MAX: Final = 64
 RESOURCE_AMOUNT_MAX: Final = 1 << 50
 #: The kinds of resources that an engine announces. The other half of `resourceKindsMax` is left for others.
 ENGINE_RESOURCES_MAX: Final = 8
+
+#: Only so many held calls keep their arguments in shared memory, because each needs a descriptor for that.
+HELD_SEGMENTS_MAX: Final = 16
+#: A wait that times out looks for the cause at so many futures. A program may poll a large graph.
+TIMEOUT_CAUSE_FUTURES_MAX: Final = 64

@@ -10,7 +10,7 @@ from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, Final
 
 from .ledger import Ledger
-from .task_table import Watchers, has_failed, lacks_value, outcome_lock
+from .task_table import Dependent, Watchers, has_failed, lacks_value, outcome_lock
 
 if TYPE_CHECKING:
     import asyncio
@@ -55,7 +55,8 @@ def goes_on(future: Any, watchers: Watchers, ledger: Ledger) -> bool:
         wrappers = [(callback, _wrapper_of(callback)) for callback in watchers.callbacks]
         # A program may look at a job with a timeout for days.
         watchers.callbacks[:] = [callback for callback, one in wrappers if one is None or not one.done()]
-    if ledger.detached or future.sequence in ledger.attached or watchers.waiters or id(future) in blocked_on:
+        is_awaited = not all(isinstance(waiter, Dependent) for waiter in watchers.waiters)
+    if ledger.detached or future.sequence in ledger.attached or is_awaited or id(future) in blocked_on:
         return True
     return any(one is not None and not one.done() and not one.get_loop().is_closed() for _, one in wrappers)
 

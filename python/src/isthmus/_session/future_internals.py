@@ -9,11 +9,13 @@ import pickle
 import time
 from collections.abc import Iterable
 from concurrent.futures import TimeoutError as FutureTimeoutError
+from itertools import islice
 from typing import Any, TypeVar
 
-from .._base.limits import INLINE_BYTES_MAX, REPLAY_FREE_BYTES_MAX
+from .._base.limits import INLINE_BYTES_MAX, REPLAY_FREE_BYTES_MAX, TIMEOUT_CAUSE_FUTURES_MAX
 from .._protocol import wire
 from .._values import outcomes
+from .._values.pickling.kept import Input
 from .awaiting import blocked_on
 from .future_owner import Awaited, Owner
 from .task_table import (
@@ -77,6 +79,15 @@ class FutureInternals(Entry[T]):
     def _shown_id(self) -> str:
         return self.task_id
 
+    def _obstacles(self) -> list[str]:
+        """What the client knows to keep this call itself from running."""
+        return []
+
+    def _inputs(self) -> Iterable[Any]:
+        """The futures among the arguments of an unfinished call, as far as they are known."""
+        kept = self._data if self._stage == NOTHING else None
+        return [source() for source in kept if type(source) is Input] if type(kept) is tuple else ()
+
     def _comes_back(self, head: wire.OutcomeHead) -> bool:  # noqa: ARG002
         return False
 
@@ -109,7 +120,8 @@ class FutureInternals(Entry[T]):
 
     def _wait(self, timeout: float | None) -> None:
         if not self._waited_for(self, timeout):
-            raise FutureTimeoutError(f"task {self._shown_id()} did not end within {timeout} seconds")
+            words = f"task {self._shown_id()} did not end within {timeout} seconds"
+            raise FutureTimeoutError(with_causes(words, [self]))
 
     def _load(self) -> int:
         """Convert the received data to a value or an exception, once."""
@@ -165,9 +177,25 @@ class Arrival:
         return not lacks_value(self.future)
 
 
+def with_causes(words: str, futures: Iterable[Any]) -> str:
+    """The message of a timeout, with what is known to hold up these futures or those that they take."""
+    found = list(islice(futures, TIMEOUT_CAUSE_FUTURES_MAX))
+    causes: dict[str, None] = {}
+    for future in found:
+        if isinstance(future, FutureInternals) and future._stage == NOTHING:
+            causes |= dict.fromkeys(future._obstacles())
+            found += islice(future._inputs(), TIMEOUT_CAUSE_FUTURES_MAX - len(found))
+    return "; ".join([words, *causes])
+
+
 def comes_back(future: FutureInternals[Any], head: wire.OutcomeHead) -> bool:
     """A task has ended without a value. Returns true if its future has gone back to its pool instead."""
     return future._comes_back(head)
+
+
+def shown_id(future: FutureInternals[Any]) -> str:
+    """The id of the task for a message. Unlike `task_id`, it never waits for a call to become a task."""
+    return future._shown_id()
 
 
 def is_passed_on(future: FutureInternals[Any]) -> bool:

@@ -64,6 +64,20 @@ class Watchers:
         self.callbacks: Callbacks = []
 
 
+class Dependent:
+    """A waiter like those of `concurrent.futures`, for a call that has the future among its arguments."""
+
+    def add_result(self, future: Any) -> None:
+        """Called under `outcome_lock` by the thread that ends the future, in whichever way."""
+        raise NotImplementedError
+
+    def add_exception(self, future: Any) -> None:
+        """See `add_result`."""
+        self.add_result(future)
+
+    add_cancelled = add_exception
+
+
 class Entry(_BaseFuture[T]):
     """The fields of a future that the client fills in."""
 
@@ -173,6 +187,23 @@ def sleep_until_done(entry: Entry[Any], is_done: Callable[[], bool], seconds: fl
     with outcome_lock:
         if sleeper in watchers.sleepers:
             watchers.sleepers.remove(sleeper)
+
+
+def add_dependent(entry: Entry[Any], dependent: Dependent) -> None:
+    """Notify it when the future ends. The caller holds `outcome_lock`."""
+    if entry._stage == NOTHING:
+        entry._watch().waiters.append(dependent)
+
+
+def dependents_of(entry: Entry[Any]) -> list[Dependent]:
+    """What `add_dependent` has added. The caller holds `outcome_lock`."""
+    waiters = () if entry._watchers is None else entry._watchers.waiters
+    return [waiter for waiter in waiters if isinstance(waiter, Dependent)]
+
+
+def forget_watchers(entry: Entry[Any]) -> None:
+    """In a forked child, nobody waits for the future."""
+    entry._watchers = None
 
 
 def is_unfetched(entry: Entry[Any]) -> bool:

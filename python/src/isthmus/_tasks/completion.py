@@ -14,7 +14,7 @@ from .._base import limits
 from .._base.durations import Duration, in_seconds
 from .._base.interrupts import is_interactive
 from .._base.threaded import stop_of_thread
-from .._session.future_internals import cancel_interrupted
+from .._session.future_internals import cancel_interrupted, with_causes
 from ..future import read_answer
 from .ties.collections import futures_of
 
@@ -69,9 +69,6 @@ def as_completed(fs: Iterable[Any], timeout: Duration | None = None) -> Iterator
     If interrupted in a notebook or at a prompt, it cancels the unfinished futures; see `Future.result`.
     """
     timeout = _FOR_EVER_SECONDS if timeout is None else in_seconds(timeout)
-    if not is_interactive():
-        yield from concurrent.futures.as_completed(fs, timeout)
-        return
     pending = set(fs)
     results = concurrent.futures.as_completed(pending.copy(), timeout)
     while True:
@@ -79,8 +76,11 @@ def as_completed(fs: Iterable[Any], timeout: Duration | None = None) -> Iterator
             future = next(results)
         except StopIteration:
             return
+        except concurrent.futures.TimeoutError as error:
+            raise concurrent.futures.TimeoutError(with_causes(str(error), pending)) from None
         except KeyboardInterrupt:
-            cancel_interrupted(pending)
+            if is_interactive():
+                cancel_interrupted(pending)
             raise
         pending.discard(future)
         yield future
@@ -104,9 +104,8 @@ def gather(futures: Any, timeout: Duration | None) -> Any:
         for future in found:
             if future in done and (future.cancelled() or future.exception() is not None):
                 value(future)
-        raise concurrent.futures.TimeoutError(
-            f"{len(unfinished)} of {len(done) + len(unfinished)} tasks have not ended after {timeout} s"
-        )
+        words = f"{len(unfinished)} of {len(done) + len(unfinished)} tasks have not ended after {timeout} s"
+        raise concurrent.futures.TimeoutError(with_causes(words, unfinished))
     return replaced(nested, value)
 
 

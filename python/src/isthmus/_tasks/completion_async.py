@@ -17,6 +17,7 @@ from isthmus_bridge.base.released_names import keep_released_names
 
 from .._base.durations import Duration, in_seconds
 from .._base.threaded import call_in_loop
+from .._session.future_internals import with_causes
 from .._session.future_owner import Owner
 from .._session.task_table import lacks_value
 from ..future import Future
@@ -119,9 +120,8 @@ class _Watch:
 
     def too_late(self) -> Exception:
         """The error for a timeout."""
-        return concurrent.futures.TimeoutError(
-            f"{len(self.pending)} of the tasks have not ended after {self.timeout} s"
-        )
+        words = f"{len(self.pending)} of the tasks have not ended after {self.timeout} s"
+        return concurrent.futures.TimeoutError(with_causes(words, self.pending))
 
 
 def _has_failed(future: concurrent.futures.Future[Any]) -> bool:

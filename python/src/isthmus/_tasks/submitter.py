@@ -33,6 +33,7 @@ from ..errors import LimitExceeded
 from ..future import Future, failed, sized
 from ..options import SwiftFunction, TaskOptions
 from .definitions import Definitions, named
+from .held_calls import EncodedCall, HeldCalls, HeldFuture
 from .swift_calls import submit_swift
 from .task import TaskFunction
 from .ties.values import submit_tied
@@ -62,7 +63,7 @@ class Submitter:
     __slots__ = (
         "_actors", "_by_name", "_cached", "_classes", "_known", "_ledger", "_merged", "_number", "_outbox",
         "_outbox_lock", "_registered", "_running", "_snapshot", "_table", "definitions", "engine",
-        "initializer",
+        "held", "initializer",
     )  # fmt: skip
 
     def __init__(self, engine: Engine) -> None:
@@ -84,6 +85,7 @@ class Submitter:
         self._cached: Any = None
         self._classes = sent_classes.listeners[id(engine)] = ChangedClasses()
         self._actors: ActorCalls | None = None
+        self.held = HeldCalls(engine)
         #: The Python initializer of the session, with its arguments.
         self.initializer: tuple[Any, ...] = ()
 
@@ -97,7 +99,7 @@ class Submitter:
         """The object that submits small calls of actors."""
         from .._session.direct.calls import ActorCalls
 
-        made = ActorCalls(self.engine, self._check)
+        made = ActorCalls(self.engine, self.check)
         with self._outbox_lock:
             if self._actors is None:
                 self._actors, self._ledger.direct = made, made.answers
@@ -128,7 +130,8 @@ class Submitter:
                 return self._not_submitted(error, function, args, kwargs, options)
             if (
                 buffers or len(data) >= limits.INLINE_BYTES_MAX or self._running is not None or hooks
-                or (dependencies and (0 in dependencies or len(dependencies) > _DEPENDENCIES_MAX))
+                or (dependencies and (min(dependencies) <= 0 or len(dependencies) > _DEPENDENCIES_MAX))
+                or (options.callee and options.callee in self.held.by_actor)
             ):  # fmt: skip
                 payload = wire.Payload(wire.PICKLE, data, buffers)
                 return self.add(number, options, wire.KIND_PYTHON, payload, list(dependencies))
@@ -200,7 +203,7 @@ class Submitter:
             raise RecursionError("maximum recursion depth exceeded while a call was submitted") from error
         return self.failed(not_serializable(self.engine, error, function, args, kwargs))
 
-    def _check(self, number: int, late: bool = False) -> None:
+    def check(self, number: int, late: bool = False) -> None:
         """Raise an exception if the task cannot be submitted. The caller holds the outbox's lock."""
         ledger = self._ledger
         if ledger.refusal is not None and (ledger.has_failed or not late):
@@ -208,7 +211,7 @@ class Submitter:
         if number not in self._outbox.defined:
             raise StaleNumber
 
-    def add(
+    def add(  # noqa: PLR0912 - as in `submit`
         self,
         number: int,
         options: OptionSet,
@@ -222,7 +225,7 @@ class Submitter:
         """Submit a task in its general form: with attachments, dependencies, or for a Swift executor.
 
         `late` means that it belongs to a call that was made before the shutdown. For `queued`, see
-        `ActorCalls.submit`.
+        `ActorCalls.submit`. With a placeholder among its dependencies, the call is held; see `held_calls`.
         """
         if self._running is not None:
             _import_guard.check("submits tasks")
@@ -230,12 +233,16 @@ class Submitter:
             codec, plain, buffers = arguments
             arguments = wire.Payload(codec, with_context(codec, plain, options.given.name), buffers)
         count = len(arguments.data) + sum(map(len, arguments.buffers))
-        if options.callee and count < limits.INLINE_BYTES_MAX and not (arguments.buffers or dependencies):
-            calls = self._actors or self.actor_calls()
-            return calls.submit(number, options, kind, arguments.codec, bytes(arguments.data), None, queued)
         size = _credit_for(count, len(dependencies))
         if 0 in dependencies:
             return self.failed(CancelledError("a future among its arguments was cancelled"), late)
+        if queued is None and (min(dependencies, default=0) < 0 or options.callee in self.held.by_actor):
+            return self.held.hold(
+                self, EncodedCall(number, options, kind, arguments, dependencies, size), late
+            )
+        if options.callee and count < limits.INLINE_BYTES_MAX and not (arguments.buffers or dependencies):
+            calls = self._actors or self.actor_calls()
+            return calls.submit(number, options, kind, arguments.codec, bytes(arguments.data), None, queued)
         if dependencies and self._classes.sent and kind == wire.KIND_PYTHON:
             self._classes.check()
         ledger = self._ledger
@@ -264,6 +271,18 @@ class Submitter:
             attachments=attachments, upload=upload, flags=flags, late=late, queued=queued,
         )  # fmt: skip
 
+    def add_held(self, encoded: EncodedCall, future: HeldFuture[Any]) -> None:
+        """See `held_calls.TaskMaker`."""
+        number, options, kind, (codec, data, buffers), dependencies, size = encoded
+        ledger = self._ledger
+        buffers = [self._snapshot(buffer) for buffer in buffers]
+        self.engine.wait_for_credit(size, late=True)
+        if kind == wire.KIND_PYTHON and not options.callee:
+            future.keep_for_replay(
+                ledger.kept.functions[number], ledger.kept.call(data, buffers, dependencies)
+            )
+        self.add(number, options, kind, wire.Payload(codec, data, buffers), dependencies, True, 0, future)
+
     def _append(  # noqa: PLR0912 - as in `submit`
         self, number: int, options: OptionSet, kind: int, payload: bytes, dependencies: Sequence[int],
         size: int, kept: Any, attachments: Sequence[wire.Bytes] = (), upload: Sequence[wire.Bytes] = (),
@@ -280,7 +299,7 @@ class Submitter:
                 ledger.cells.note(ledger.sequence)
             with self._outbox_lock:
                 if ledger.refusal is not None or number not in outbox.defined:
-                    self._check(number, late)
+                    self.check(number, late)
                 function = ledger.kept.functions[number]
                 future = Future(engine, size, function, kept) if queued is None else sized(queued, size)
                 parent = None if engine.blocked is None else engine.blocked.subtasks.parent()

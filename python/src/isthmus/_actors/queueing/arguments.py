@@ -18,9 +18,10 @@ from isthmus_bridge.values import neutral
 from ..._base import limits
 from ..._session.task_table import is_unfetched
 from ..._session.threads.engine import Engine
+from ..._tasks.provisional import ProvisionalFuture, final_sequences
 from ..._values.pickling.packing import PROTOCOL, Packed, neutral_arguments, pack, too_large
 from ...errors import LimitExceeded
-from .futures import BatchedFuture, Late, QueuedFuture, collecting
+from .futures import BatchedFuture, QueuedFuture
 
 #: Values of these types never change, and contain nothing that `pack` has to look for.
 PLAIN: Final = frozenset({type(None), bool, int, float, complex, str})
@@ -78,10 +79,13 @@ def columns(
     lists: Sequence[Sequence[Any]],
     names: tuple[str, ...],
     is_swift: bool,
-    late: Late,
+    late: list[ProvisionalFuture[Any]],
     settings: tuple[int, ...] = (),
 ) -> Columns | None:
-    """A caller's values for each parameter. None if there are other futures among them."""
+    """A caller's values for each parameter. None if there are other futures among them.
+
+    The calls of pools that stand for their own values are added to `late`.
+    """
     values, size = [], 0
     for given in lists:
         column: list[Any] = []
@@ -91,16 +95,17 @@ def columns(
                 column.append(value)
                 size += len(value) if kind is str or kind is bytes else 0
                 continue
-            if isinstance(value, QueuedFuture) and collecting(late, value.sequence_in, engine) < 0:
+            if isinstance(value, QueuedFuture) and value.sequence_in(engine) < 0:
+                late.append(value)
                 column.append(value)
                 continue
             if is_swift:
-                packed = collecting(late, neutral_arguments, engine, (value,), {}, aligns=False)
+                packed = neutral_arguments(engine, (value,), {}, aligns=False)
                 # This leaves out the header of the list of arguments.
                 column.append(packed.data[1:])
             else:
                 # With read-only copies, the pickle of the batch would make the arrays read-only.
-                column.append(packed := collecting(late, pack, engine, out_of_band(value), bytearray))
+                column.append(packed := pack(engine, out_of_band(value), bytearray))
             if packed.dependencies:
                 return None
             size += packed.size
@@ -119,13 +124,12 @@ def filled(engine: Engine, given: Packed | Columns, late: Sequence[Any], is_swif
         assert given.alone is not None, "it is made for late calls that are not batched"
         given = given.alone
     if isinstance(given, Packed):
-        tasks = [late[-1 - one].sequence_in(engine) if one < 0 else one for one in given.dependencies]
-        return given._replace(dependencies=tasks)
+        return given._replace(dependencies=final_sequences(given.dependencies))
     size = given.size
     for column in given.values:
         for place, call in enumerate(column):
             if isinstance(call, QueuedFuture):
-                part = columns(engine, [(call.result(),)], (), is_swift, {})
+                part = columns(engine, [(call.result(),)], (), is_swift, [])
                 assert part is not None, "no result contains a future"
                 column[place] = part.values[0][0]
                 size += part.size

@@ -27,6 +27,7 @@ from ..._session.link.option_sets import DEFAULTS
 from ..._session.task_table import outcome_lock
 from ..._session.threads.subtasks import Attempt, current_attempt
 from ..._session.threads.waiting import Condition, running_loop
+from ..._tasks.provisional import ProvisionalFuture, other_inputs, provisional_inputs
 from ..._tasks.requests.put import put
 from ..._tasks.submitter import Submitter
 from ..._values.pickling.diagnosis import not_serializable, wrapped
@@ -38,7 +39,7 @@ from ..health import problems
 from ..serving import Serving
 from . import arguments
 from .dispatcher import Dispatcher
-from .futures import BatchedFuture, Late, QueuedFuture, collecting
+from .futures import BatchedFuture, QueuedFuture
 from .members import Form
 from .sending import Call
 from .waiters import Awaiter, LoopReader, Sleeper
@@ -82,15 +83,12 @@ class Front(Dispatcher):
         if waiting or self.parked or self.ledger.refusal is not None:
             self._check(is_bulk)
         packed: Any = None
-        late: Late | None = {} if self.is_serving else None
         try:
             if form.is_plain and not kwargs and (_are_plain(map(type, args)) or _are_small(args)):
                 packed = _dumps((args, kwargs), PROTOCOL), (), ()
             if packed is None or len(packed[0]) >= client_limits.INLINE_BYTES_MAX:
                 keep = self.submitter.keep if len(waiting) < limits.POOL_SEGMENTS_MAX else bytes
-                packed = collecting(
-                    late, arguments.whole, self.engine, args, kwargs, form.function is None, keep
-                )
+                packed = arguments.whole(self.engine, args, kwargs, form.function is None, keep)
         except Exception as error:
             raise_if_from_handler(error)
             # The usual way knows the handles of other engines, and explains all other failures.
@@ -101,7 +99,7 @@ class Front(Dispatcher):
         call.is_bulk = is_bulk
         data, buffers, dependencies = packed
         call.is_plain = form.is_plain and not buffers and len(data) < client_limits.INLINE_BYTES_MAX
-        return self._add(call, packed.size if buffers else len(data), dependencies, late)
+        return self._add(call, packed.size if buffers else len(data), dependencies, ())
 
     def submit_rows(
         self,
@@ -115,14 +113,14 @@ class Front(Dispatcher):
         """Add a part of a batch: a list for each parameter. The last parameters have these names."""
         self._check(is_bulk)
         is_swift, count = form.function is None, len(lists) - len(names)
-        late: Late = {}
+        late: list[ProvisionalFuture[Any]] = []
         try:
             part: Any = arguments.columns(self.engine, lists, names, is_swift, late, settings)
             if part is None or (late and not all(isinstance(one, BatchedFuture) for one in late)):
                 given = [one[0] if place in settings else list(one) for place, one in enumerate(lists)]
                 named = dict(zip(names, given[count:], strict=True))
                 args = (form.method, *given[:count])
-                alone = collecting(late, arguments.whole, self.engine, args, named, is_swift, bytes)
+                alone = arguments.whole(self.engine, args, named, is_swift, bytes)
                 part = alone if part is None else part._replace(alone=alone)
         except LimitExceeded:
             raise
@@ -197,7 +195,9 @@ class Front(Dispatcher):
         self._bytes_allowed = (self._bytes if first is None else first.offset) + size
         return len(waiting) + len(parked) < tasks and self._bytes < self._bytes_allowed
 
-    def _add(self, call: Call, size: int, dependencies: Sequence[int], late: Late | None) -> Future[Any]:
+    def _add(
+        self, call: Call, size: int, dependencies: Sequence[int], late: Sequence[ProvisionalFuture[Any]]
+    ) -> Future[Any]:
         form, queue = call.kind, self.queue
         call.offset = self._bytes
         self._bytes += size
@@ -206,9 +206,9 @@ class Front(Dispatcher):
                 return self.submitter.failed(CancelledError("a future among its arguments was cancelled"))
             call.is_plain = False
             self._note_circumstances(call, dependencies)
-        if late:
-            call.late = list(late)
-            call.inputs = [*call.inputs, *late]
+        if late or dependencies:
+            call.late = list(dict.fromkeys([*late, *provisional_inputs(dependencies)]))
+            call.inputs = [*call.inputs, *call.late]
         try:
             if call.inputs and self._park(call):
                 count = 1
@@ -250,8 +250,7 @@ class Front(Dispatcher):
 
             call.envelope = envelope(call.kind.options.name)
         if dependencies:
-            sources = (ledger.kept.inputs.get(sequence) for sequence in dependencies)
-            call.inputs = [future for source in sources if source and (future := source()) is not None]
+            call.inputs = other_inputs(self.engine, dependencies)
         if "ps1" in _system:
             ledger.cells.note(ledger.sequence)
             call.cell = ledger.cells.number
@@ -352,7 +351,11 @@ class Front(Dispatcher):
 
     def put(self, value: object) -> Future[Any]:
         """See `futures.Pool`."""
-        return put(self.submitter, value, DEFAULTS)
+        return put(self.submitter, value, DEFAULTS, late=True)
+
+    def problems(self) -> list[str]:
+        """See `futures.Pool`."""
+        return problems(self.queue.members)
 
     # Waiting.
 

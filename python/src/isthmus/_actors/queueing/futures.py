@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import array
 import sys
-import threading
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Generator, Iterable, Sequence
 from concurrent.futures._base import FINISHED, PENDING, RUNNING
 from contextvars import Context
 from struct import Struct
@@ -28,6 +27,7 @@ from ..._session.task_table import (
     settle,
 )
 from ..._session.threads.engine import Engine
+from ..._tasks.provisional import ProvisionalFuture, passed_on
 from ..._values import outcomes
 from ...future import Future
 from .core import CRASHED, LOST, RECALLED, UNSERVED
@@ -38,20 +38,6 @@ T = TypeVar("T")
 
 #: Reads from the head of an outcome for how many microseconds the task ran.
 _unpack_ran: Final = Struct("<28xI").unpack_from
-#: The calls of pools among the arguments of another one that have no task to depend on yet, each with the
-#: negative number that stands for that task. The pool waits for them, so that the caller need not.
-Late = dict["QueuedFuture[Any]", int]
-_encoding: Final = threading.local()
-
-
-def collecting(late: Late | None, encode: Callable[..., T], *args: Any, **kwargs: Any) -> T:
-    """Call a function that encodes arguments, and note the calls that it would wait for in `late`."""
-    outer = getattr(_encoding, "late", None)
-    try:
-        _encoding.late = late
-        return encode(*args, **kwargs)
-    finally:
-        _encoding.late = outer
 
 
 class Waiter(Protocol):
@@ -86,11 +72,14 @@ class Pool(Protocol):
     def awaiter(self, call: QueuedFuture[Any]) -> Any:
         """A future of asyncio that ends with the call; None if the call has to be awaited like any task."""
 
+    def problems(self) -> list[str]:
+        """Why members take no calls."""
+
     def put(self, value: object) -> Future[Any]:
         """See `Client.put`."""
 
 
-class QueuedFuture(Future[T]):
+class QueuedFuture(ProvisionalFuture[T]):
     """A call that waits in a pool. It becomes the future of a task, and of another if that is taken back.
 
     The task of a batch has such a future too, which no caller sees.
@@ -104,7 +93,6 @@ class QueuedFuture(Future[T]):
     _head: Any
     _data: Any
     _stage: int
-    _owner: Engine
     flight: Any
 
     #: See `core.Call`.
@@ -115,8 +103,8 @@ class QueuedFuture(Future[T]):
     has_crashed = False
     #: The futures among its arguments. They must exist until its task does.
     inputs: Sequence[Future[Any]] = ()
-    #: Those among them that still have to be put into its arguments; see `Late`.
-    late: Sequence[QueuedFuture[Any]] = ()
+    #: The provisional ones among them, until they have been put into its arguments.
+    late: Sequence[ProvisionalFuture[Any]] = ()
     #: What the hooks have added at `submit`.
     envelope = b""
     #: Inside a task: the attempt that has made the call, and the context of its thread or coroutine.
@@ -173,22 +161,13 @@ class QueuedFuture(Future[T]):
     def sequence_in(self, client: Any) -> int:
         """See `Future`."""
         pool = self.pool
-        if self in (getattr(_encoding, "late", None) or ()):
-            # It may have ended since it was first met among these arguments.
-            return self._late_number()
-        if pool is not None and self._owner is client:
-            # In a pool with `serving`, it may still be repeated as another task.
-            if pool.is_serving and not self.done():
-                if number := self._late_number():
-                    return number
-                self._wait(None)
+        if self._owner is not client:
+            return super().sequence_in(client)
+        # In a pool with `serving`, it may still be repeated as another task.
+        is_open = pool is not None and (pool.is_serving or bool(self.late)) and not self.done()
+        if pool is not None and not is_open:
             pool.fix(self)
-        return super().sequence_in(client)
-
-    def _late_number(self) -> int:
-        """The negative number that stands for its task in a pool's call; 0 outside of `collecting`."""
-        late = getattr(_encoding, "late", None)
-        return 0 if late is None else late.setdefault(self, -1 - len(late))
+        return self._placeholder() if is_open or not self.sequence else super().sequence_in(client)
 
     def stack(self) -> str:
         """See `Future`."""
@@ -201,9 +180,12 @@ class QueuedFuture(Future[T]):
     def _without_task(self) -> str:
         return "The call has ended." if self.done() else "The call waits in its pool for a free actor."
 
-    def __dask_tokenize__(self) -> tuple[str, str]:
-        """See `Future`."""
-        return "isthmus.Future", f"{self._owner.session_id:016x}-{self.sequence_in(self._owner)}"
+    def _obstacles(self) -> list[str]:
+        pool = self.pool
+        return [] if pool is None else pool.problems()
+
+    def _inputs(self) -> Iterable[Any]:
+        return self.inputs
 
     def _shown_id(self) -> str:
         return super().task_id if self.sequence else f"of {self.kind.options.name}"
@@ -375,26 +357,21 @@ class BatchedFuture(QueuedFuture[T]):
         return results[self.first : self.first + self.rows] if self.has_lists else results[self.first]
 
     def sequence_in(self, client: Any) -> int:
-        """See `Future`. No task has this value alone, so it is awaited, and sent with `put`."""
-        if self._owner is not client:
-            return Future.sequence_in(self, client)
-        if number := self._late_number():
-            return number
-        if self.cancelled() or not self._ends_uncancelled():
+        """See `Future`. No task has this value alone."""
+        return self._placeholder() if self._owner is client else super().sequence_in(client)
+
+    def final_sequence(self) -> int:
+        """See `ProvisionalFuture`. The value is sent with `put`."""
+        if self.cancelled():
             return 0
-        if self.has_failed():
-            if self.batch is None or not self.batch.has_failed():
-                raise self._data
-            return self.batch.sequence_in(client)
+        if (error := self.exception()) is not None:
+            if self.batch is not None and self.batch.has_failed():
+                return self.batch.final_sequence()
+            raise passed_on(error)
         if self._sent_value is None:
             assert self.pool is not None, "it is kept for this"
             self._sent_value = self.pool.put(self.result())
-        return self._sent_value.sequence_in(client)
-
-    def _ends_uncancelled(self) -> bool:
-        if self._stage == NOTHING:
-            self._wait(None)
-        return not self.cancelled()
+        return self._sent_value.sequence_in(self._owner)
 
     def __del__(self) -> None:
         """Release nothing, because the task belongs to the batch."""

@@ -19,6 +19,7 @@ from isthmus_bridge.tasks.graphs import KeptPart, identity, value_of
 
 from ..._session.link.option_sets import DEFAULTS
 from ..._session.threads.engine import Engine
+from ..._tasks.held_calls import has_task
 from ..._tasks.submitter import Submitter
 from ..._values.pickling.packing import is_packing_for
 from ...errors import ClusterError
@@ -50,7 +51,7 @@ class Part(KeptPart):
 
     def __init__(self, submitter: Submitter, future: Future[Any], *, is_quiet: bool) -> None:
         self._submitter, self._future, self._is_quiet = submitter, future, is_quiet
-        if is_quiet and future.sequence:
+        if is_quiet and has_task(future):
             # It counts as passed on, so the end of the client does not fetch it.
             future.sequence_in(submitter.engine)
 

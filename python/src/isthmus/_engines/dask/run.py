@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from importlib import import_module
 from typing import Any, Final
+from weakref import WeakSet
 
 from isthmus_bridge.base import oldest
 from isthmus_bridge.tasks.graphs import SETTINGS, Call, container, evaluate, identity, taken, value_of
@@ -24,6 +25,7 @@ from ..._session.link.option_sets import OptionSet, with_name
 from ..._session.task_table import is_unfetched
 from ..._session.threads.waiting import Condition
 from ..._tasks.definitions import named
+from ..._tasks.held_calls import HeldFuture
 from ..._tasks.requests.put import put
 from ..._tasks.submitter import Submitter
 from ..._tasks.task import Node, TaskFunction
@@ -114,6 +116,8 @@ class Run:
         self.fetches = True
         #: The sequence numbers of submitted tasks, oldest first. Finished ones are removed from time to time.
         self._tasks: deque[int] = deque()
+        #: The futures of the calls that had no sequence number yet.
+        self._held: WeakSet[Future[Any]] = WeakSet()
         #: Notified of each submitted task.
         self.observer: Observer | None = None
         self._failures = engine.ledger.failures
@@ -233,14 +237,18 @@ class Run:
             future = self._submit_listing(function, args, kwargs, options)
         if gathered and self.fetches:
             self._engine.link.unfetched.fetch(future)
-        if not future.sequence:
-            if self._raises:
-                # The call could not be pickled. Raise the error now, since dependent nodes would fail for the
-                # same reason.
-                future.result()
-            return future
-        self._tasks.append(future.sequence)
+        self._note_submitted(future)
         return future
+
+    def _note_submitted(self, future: Future[Any]) -> None:
+        if isinstance(future, HeldFuture):
+            self._held.add(future)
+        elif future.sequence:
+            self._tasks.append(future.sequence)
+        elif self._raises:
+            # The call could not be pickled. Raise the error now, since dependent nodes would fail for the
+            # same reason.
+            future.result()
 
     def _warn_of_settings(self, node: str) -> None:
         if self._settings:
@@ -313,6 +321,8 @@ class Run:
 
     def cancel(self) -> list[int]:
         """Cancel all unfinished tasks, including running ones. Returns their sequence numbers."""
+        for future in list(self._held):
+            future.cancel(running=True)
         tasks = [task for task in self._tasks if task in self._ledger.table]
         self._engine.cancelling.cancel_all(tasks)
         return tasks

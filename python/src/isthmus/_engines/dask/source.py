@@ -14,6 +14,7 @@ from isthmus_bridge.tasks.graphs import identity, value_of
 
 from ..._session.future_internals import keep, set_limits
 from ..._session.threads.engine import Engine
+from ..._tasks.held_calls import has_task
 from ..._tasks.submitter import Submitter
 from ..._tasks.task import TaskFunction
 from ..._tasks.ties.functions import find
@@ -125,7 +126,7 @@ class Source:
         keep(future, self._held)
         set_limits(future, options.time_limits)
         # If it cannot be pickled, the node that is the cause reports that, or goes to its own engine.
-        return future if future.sequence else None
+        return future if has_task(future) else None
 
 
 def _exclusion(engine: Engine, options: TaskOptions) -> Exclusion:

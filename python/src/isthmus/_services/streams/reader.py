@@ -74,7 +74,7 @@ class Reader(Stream):
     def _cancel(self) -> None:
         # Unlike `Future.cancel`, this waits for the outcome, so a shutdown lets the generator clean up.
         engine = self.calls.engine
-        # The call of a pool may not have a task yet.
+        # A provisional future may not have a task yet.
         withdraw = getattr(self.task, "withdraw", None)
         if not self.task.done() and not (withdraw is not None and withdraw()):
             with engine.outbox.lock:

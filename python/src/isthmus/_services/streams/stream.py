@@ -16,7 +16,7 @@ from isthmus_bridge.values import neutral
 
 from ..._base.interrupts import raise_if_from_handler
 from ..._protocol import wire
-from ..._session.future_internals import set_limits
+from ..._session.future_internals import set_limits, shown_id
 from ..._session.link.option_sets import DEFAULTS
 from ..._session.threads.engine import Engine
 from ..._tasks.definitions import named
@@ -151,7 +151,7 @@ class Stream(Generic[T_co]):
         raise TypeError(f"{self!r} cannot be pickled: start the stream in the task that reads it")
 
     def __repr__(self) -> str:
-        return f"<Stream of task {self.future.task_id}, {self._taken} items taken>"
+        return f"<Stream of task {shown_id(self.future)}, {self._taken} items taken>"
 
     def _refill(self, end: type[Exception]) -> bool:
         """Go on to the next write. Returns false if there is none yet; raises how the stream has ended."""

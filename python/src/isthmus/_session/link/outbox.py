@@ -59,6 +59,9 @@ class Outbox:
         #: The numbers that a task may name. Another thread may release one that this one is about to use.
         self.defined = {0}
         self._retired: deque[int] = deque()
+        #: How many calls without a task need each function, and which of these to forget after them.
+        self._pins: dict[int, int] = {}
+        self._forgotten_pins: set[int] = set()
         #: Whether the key for proxies of `multiprocessing` managers has been sent (`authkey.share`).
         self.shares_authkey = False
         #: The numbers of the sets of options that the scheduler knows, by their encoding.
@@ -199,9 +202,26 @@ class Outbox:
 
     def forget(self, function: int) -> None:
         """Tell the scheduler that no later task uses the function. The caller holds the lock."""
+        if function in self._pins:
+            self._forgotten_pins.add(function)
+            return
         self.defined.discard(function)
         self._ledger.kept.functions.pop(function, None)
         self.add(client_records.forget_function(function))
+
+    def pin(self, function: int) -> None:
+        """Keep the function defined until `unpin`. The caller holds the lock."""
+        self._pins[function] = self._pins.get(function, 0) + 1
+
+    def unpin(self, function: int) -> None:
+        """Undo one `pin`. The caller holds the lock."""
+        self._pins[function] -= 1
+        if self._pins[function]:
+            return
+        del self._pins[function]
+        if function in self._forgotten_pins:
+            self._forgotten_pins.remove(function)
+            self.forget(function)
 
     def retire(self, key: object) -> None:
         """Remove a function from `by_name`, and forget it later. The caller holds the lock."""

@@ -23,10 +23,12 @@ from isthmus_bridge.values.columns import unpacked
 
 from ..._base.interrupts import is_interactive
 from ..._base.locks import reentrant_lock
+from ..._session.future_internals import with_causes
 from ..._session.threads.subtasks import current_attempt
 from ...errors import ExecutorCrashed, LimitExceeded
 from ...future import Future
 from ...options import SwiftFunction, TaskOptions
+from ..held_calls import HeldFuture
 from ..submitter import Submitter
 from ..task import TaskFunction
 from ..ties.functions import find, resolved
@@ -113,8 +115,9 @@ class Feed:
                         return values
                     continue
             if not self._wait_for(first):
+                words = with_causes("a result of map did not arrive in time", [first])
                 self.close()
-                raise FutureTimeoutError("a result of map did not arrive in time")
+                raise FutureTimeoutError(words)
 
     def _wait_for(self, future: Future[Any]) -> bool:
         """Wait until the future is done or any message arrives. Returns false if the time is up."""
@@ -247,6 +250,9 @@ class Feed:
     def _cancel(self, running: bool = False) -> None:
         pending, self._pending = self._pending, deque()
         self._running.clear()
+        for chunk in pending:
+            if isinstance(chunk.future, HeldFuture):
+                chunk.future.withdraw()
         if unfinished := [chunk.future.sequence for chunk in pending if not chunk.future.done()]:
             self._engine.cancelling.cancel_all(unfinished, running)
 

@@ -28,8 +28,8 @@ T = TypeVar("T")
 _CLASS_BY_VALUE: Final = b"isthmus_bridge.classes"
 
 
-def put(submitter: Submitter, value: T, options: OptionSet) -> Future[T]:
-    """See `View.put`."""
+def put(submitter: Submitter, value: T, options: OptionSet, *, late: bool = False) -> Future[T]:
+    """See `View.put`, and `Submitter.add` for `late`."""
     engine = submitter.engine
     try:
         packed = pack(engine, out_of_band(value), submitter.keep, is_call=False)
@@ -52,7 +52,7 @@ def put(submitter: Submitter, value: T, options: OptionSet) -> Future[T]:
         engine.release_now()
     payload = wire.Payload(wire.PICKLE, packed.data, packed.buffers)
     number = submitter.definitions.importable_number(calls.put)
-    return submitter.add(number, options, wire.KIND_PYTHON, payload, [], flags=wire.IS_VALUE)
+    return submitter.add(number, options, wire.KIND_PYTHON, payload, [], late, wire.IS_VALUE)
 
 
 def put_argument(engine: Engine, send: Callable[[Any], Future[Any]], value: Any) -> Any:
