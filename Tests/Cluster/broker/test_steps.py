@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import operator
 import os
 import re
 import signal
@@ -9,6 +10,7 @@ import time
 from concurrent.futures import CancelledError
 
 import cluster_tasks as tasks
+import numpy as np
 import pytest
 import step_jobs as jobs
 from kit.cluster import DEADLINE_SECONDS as SECONDS
@@ -16,6 +18,7 @@ from kit.cluster import RELEASE, eventually, temporary_cluster
 from kit.state import lines
 
 import isthmus
+from isthmus_bridge.pickles import sources
 
 
 @pytest.fixture(scope="module")
@@ -431,3 +434,12 @@ def test_more_jobs_than_may_wait_on_a_worker_all_succeed(cluster):
     client = cluster.client()
     many = [client.enqueue(jobs.one, time.sleep, 0.01) for _ in range(100)]
     assert [job.result(SECONDS) for job in many] == [None] * 100
+
+
+def test_a_job_gets_a_large_array_beside_a_class_of_a_source_text(client):
+    module = sources.load(
+        "class Box:\n    def size(self): return self.array.flags.writeable, self.array.size", "box"
+    )
+    box = module.Box()
+    box.array = np.zeros(1 << 17)
+    assert client.enqueue(jobs.one, operator.methodcaller("size"), box).result(SECONDS) == (True, 1 << 17)

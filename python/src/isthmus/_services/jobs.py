@@ -10,13 +10,13 @@ from dataclasses import replace
 from hashlib import blake2b
 from typing import Any, Final
 
-from isthmus_bridge.pickles import by_value
 from isthmus_bridge.values import neutral
 
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
 from .._protocol import service_records as records
 from .._protocol import wire
+from .._session.link.option_sets import option_set, with_name
 from .._session.threads.engine import Engine
 from .._tasks.owner import Owner, session_of
 from .._tasks.shipping import shipment
@@ -72,7 +72,7 @@ def describe(
         kind, codec, name = wire.KIND_PYTHON, wire.PICKLE, name_of(function)
         if isinstance(function, TaskFunction):
             options, function = function.merged_options(options), function.importable()
-        options = replace(options, name=options.name or name)
+        options = with_name(option_set(options), name).given
         tie = Tie(engine, options, "the call outlives it")
         with tie.pickling():
             parts = _for_python(engine, function, call)
@@ -88,11 +88,11 @@ def describe(
             f"({limits.MESSAGE_BYTES_MAX} bytes). Nothing was sent. Let it read the data from a file",
             size,
         )
-    fields, payloads = options.fields(), [records.payload(codec, part) for part in parts]
+    payloads = [records.payload(codec, part) for part in parts]
     arguments = {
         "kind": kind,
         "digest": blake2b(parts[0], digest_size=16).digest(),
-        "options": len(fields).to_bytes(4, "little") + wire.encode_fields(fields, fields),
+        "options": option_set(options).encoded,
         "function": name,
     }
     if (kind == wire.KIND_PYTHON or options.drives) and with_code:
@@ -182,17 +182,14 @@ def _for_python(
     by_name = definition_by_name(function)
     values = [*([function] if by_name is None else []), *([] if call is None else [call])]
     try:
-        packed = [pack(engine, value) for value in values]
+        # Calls of services have no attachments, so large buffers stay inside the pickle.
+        packed = [pack(engine, value, None) for value in values]
     except LimitExceeded:
         raise
     except Exception as error:
         raise_if_from_handler(error)
         raise not_serializable(engine, error, function, *(call or ((), {}))) from error
-    # Calls have no attachments, so large buffers stay inside the pickle.
-    parts = [
-        by_value.dumps(value, is_owner=True) if _without_futures(one).buffers else one.data
-        for value, one in zip(values, packed, strict=True)
-    ]
+    parts = [_without_futures(one).data for one in packed]
     return parts if by_name is None else [by_name, *parts]
 
 

@@ -15,6 +15,7 @@ from ..job_calls import request
 from ..job_definitions import withheld_parameters
 from ..steps import Steps, run, run_async
 from . import attempt
+from .requests import request_of
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -130,7 +131,7 @@ def step(
     check_name("a step", name)
     job = attempt.running("step")
     call = _with_values(args, set()), _with_values(dict(kwargs or {}), set())
-    made = job.requests.make(fn, *call, {**task_options})
+    made = request_of(job.calls.engine, fn, *call, {**task_options})
     for warning in withheld_parameters("step", fn, call, task_options):
         job.warn(warning)
     return Step(job, job.start(name, made))

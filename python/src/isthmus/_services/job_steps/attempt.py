@@ -25,7 +25,7 @@ from ..job_calls import SERVICE, kept_record, outcome_of, request
 from ..limits import MESSAGE_BYTES_MAX
 from ..steps import run
 from . import cleanup, finalizers, idleness, limits, process_resources
-from .requests import Request, Requests
+from .requests import Request
 
 if TYPE_CHECKING:
     import asyncio
@@ -83,7 +83,6 @@ class JobAttempt:
 
     def __init__(self, attempt: Attempt, calls: Calls) -> None:
         self.calls = calls
-        self.requests = Requests(calls.engine)
         self.task = f"{attempt[0]:016x}-{attempt[1]}"
         self._attempt = attempt
         self._period = (guests.running() or resource_watch.watch).period

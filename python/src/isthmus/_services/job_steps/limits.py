@@ -15,9 +15,6 @@ PATIENCE_PER_STEP_SECONDS: Final = 1e-3
 KEPT_WARNING_SECONDS: Final = 60.0
 #: Such a job looks again whether it still has to, for at most this share of its time.
 LOOKING_SHARE_MAX: Final = 0.05
-#: The functions of which an attempt keeps the definitions, and how deep it looks for plain arguments.
-DEFINITIONS_KEPT_MAX: Final = 256
-PLAIN_DEPTH_MAX: Final = 4
 #: A hash takes an object again each time that it occurs. Beyond this many objects it notes repeats instead,
 #: because a graph of objects can have exponentially many paths.
 EXPANDED_OBJECTS_MAX: Final = 20_000

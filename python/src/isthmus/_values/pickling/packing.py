@@ -46,7 +46,7 @@ class Dependency:
     __slots__ = ()
 
     def sequence_in(self, client: Any) -> int:
-        """The sequence number of the task. Raises `TypeError` if it belongs to another client."""
+        """The sequence number of the task, or a placeholder. Raises `TypeError` for another client."""
         raise NotImplementedError
 
 
@@ -115,31 +115,32 @@ _dumps = pickle.dumps
 def pack(
     client: PickleOwner,
     value: Any,
-    keep: Callable[[memoryview], Any] = bytes,
+    keep: Callable[[memoryview], Any] | None = bytes,
     is_call: bool = True,
     *,
     is_compared: bool = False,
 ) -> Packed:
     """Pickle `value`. Futures of `client` inside it become references to their tasks.
 
-    `keep` is applied to each large buffer, which refers to the memory of the value. Unless `is_call` is true,
-    it is pickled like a result: loading it does not change classes that its receiver knows. For
-    `is_compared`, see `by_value.dumps`.
+    `keep` is applied to each large buffer, which refers to the memory of the value. With None, these stay
+    inside the pickle. Unless `is_call` is true, it is pickled like a result: loading it does not change
+    classes that its receiver knows. For `is_compared`, see `by_value.dumps`.
     """
     current = _current
     outer = current.client, current.buffers, current.dependencies, current.is_call
     current.client, current.is_call = client, is_call
     current.buffers = current.dependencies = None
+    take = _leave_buffer if keep is None else _take_buffer
     try:
         try:
-            data = MAIN if registered else arrays.dumps(value, _take_buffer)
+            data = MAIN if registered else arrays.dumps(value, take)
         except Exception:
             data = MAIN
         if MAIN in data:
             current.buffers = current.dependencies = None
             classes: list[type] = []
             data = by_value.dumps(
-                value, _take_buffer, is_owner=is_call, is_compared=is_compared, sent_classes=classes
+                value, take, is_owner=is_call, is_compared=is_compared, sent_classes=classes
             )
             if classes and not is_compared:
                 sent_classes.note(client, classes, is_call=is_call)
@@ -147,7 +148,7 @@ def pack(
         if _MANAGERS in sys.modules and _MANAGERS.encode() in data:
             client.share_authkey()
         buffers, dependencies = current.buffers, current.dependencies
-        if buffers:
+        if buffers and keep is not None:
             # Joining costs a copy. A task has only one call, but may get the values of many others.
             if not is_call or len(buffers) > limits.CALL_BUFFERS_MAX:
                 data, buffers = bundled(data, buffers)
@@ -214,6 +215,10 @@ def _take_buffer(buffer: pickle.PickleBuffer) -> bool:
         raise LimitExceeded(too_large(view.nbytes), view.nbytes)
     buffers.append(buffer)
     return False
+
+
+def _leave_buffer(_: pickle.PickleBuffer) -> bool:
+    return True
 
 
 def _receiver() -> mapped.Receiver | None:
