@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import pickle
 import re
 import subprocess
 import sys
@@ -182,3 +183,16 @@ def test_workers_with_another_release_are_refused(tmp_path: Path) -> None:
     )
     assert "another release of isthmus" in told.stdout
     assert json.loads(zlib.decompress(package))["isthmus_bridge.backends.remote"]
+
+
+def test_the_public_names_can_be_imported_beside_the_carried_code() -> None:
+    program = (
+        "import pickle, sys\n"
+        "text, package = pickle.load(sys.stdin.buffer)\n"
+        "exec(text)\n"
+        "assert install(*package) == ''\n"
+        "from isthmus import *\n"
+        "print(sys.modules['isthmus_bridge'].__file__)"
+    )
+    sent = pickle.dumps((carrying.boot_text(), tuple(carrying.carried())))
+    assert subprocess.check_output([sys.executable, "-c", program], input=sent).startswith(b"<isthmus>/")

@@ -21,7 +21,10 @@ _SENT = {
     "runtime/shipping": "*",
     "pickles": "*",
     "values": "*",
+    "values/hints": "*",
     "tasks": "*",
+    "tasks/cached": "bytecode tables values",
+    "drivers": "limits run_folder written",
     "backends": (
         "base boot capture child hosting kept own_processes process_settings remote sessions variables"
     ),
@@ -31,7 +34,11 @@ _SENT = {
     "engines/dask/driver": "targets",
     "engines/ray": "calls private_names references",
 }
-"""The modules that calls need, by their folders. A star does not include the folders inside."""
+"""The modules that calls need, by their folders. A star does not include the folders inside.
+
+They hide a bridge that is installed on the worker. So they include all that the client's public names import,
+or a module with `from isthmus import step` could not be loaded there.
+"""
 
 
 class Package(NamedTuple):
