@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from backend_engines import SECONDS
 from backend_tasks import function_of_main, hold, started
+from kit import function_table
 from kit.cluster import BINARY, eventually
 
 import isthmus
@@ -106,7 +107,7 @@ def test_the_error_on_a_named_engine_names_the_limit(client: TaskView) -> None:
 def chosen(client: TaskView, engine: Engine, cluster: Cluster) -> Iterator[TaskView]:
     """A new client of the engine and of a native worker. Its tasks go to the engine without naming it."""
     command = ("worker", "--connect", cluster.address, "--slots", "2", "--python", sys.executable)
-    engine.run("native", str(BINARY), *command, ONLY_NATIVE="1")
+    engine.run("native", str(BINARY), *command, ONLY_NATIVE="1", PYTHONPATH=str(engine.folder))
     try:
         eventually(lambda: len(cluster.nodes()) == 2, "both have joined", SECONDS)
         with isthmus.Client(cluster.address) as other:
@@ -140,6 +141,15 @@ def test_a_step_runs_on_the_engine_and_its_job_does_not(
     with isthmus.Client(cluster.address) as other:
         enqueued = other.enqueue(job, engine.name, kind=KINDS[engine.name])
         assert enqueued.result(SECONDS) == ((False, enqueued.details().steps[0].id), True)
+
+
+@pytest.mark.engines(*KINDS)
+@pytest.mark.parametrize("place", function_table.PLACES)
+def test_each_function_of_the_table_gives_what_its_plain_call_gives(
+    chosen: TaskView, engine: Engine, cluster: Cluster, place: str
+) -> None:
+    function_table.write_table(engine.folder)
+    function_table.check_table(place, engine.folder, cluster.address, engine.name)
 
 
 NESTED = "return isthmus.current().submit(abs, -7).result()"

@@ -204,7 +204,8 @@ class Ray(Engine):
             f"--temp-dir={self.short}",
         )
         command += ("--num-cpus=2", "--num-gpus=1", '--resources={"licence": 1}')
-        self.run("head", *command, **HEAD_ENVIRONMENT)
+        # The workers of Dask and Celery find modules in this folder because they start in it.
+        self.run("head", *command, PYTHONPATH=str(self.folder), **HEAD_ENVIRONMENT)
 
     def end(self) -> None:
         super().end()

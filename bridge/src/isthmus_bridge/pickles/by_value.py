@@ -26,6 +26,7 @@ to no client. Global locks, `threading.local` objects and context variables exis
 
 from __future__ import annotations
 
+import functools
 import io
 import os
 import pickle
@@ -135,12 +136,19 @@ class _StampPickler(_OwnersPickler):
     def reducer_override(self, value: Any) -> Any:
         if value is dependencies.dependency:
             raise pickle.PicklingError("the pickle of a future does not say which one it is")
+        if type(value) is functools.partial:
+            # Its attributes turn from None into an empty dict when they are first read.
+            make, arguments, (*parts, attributes) = value.__reduce__()
+            return make, arguments, (*parts, attributes or None)
         return super().reducer_override(value)
 
     def _reduced_class(self, kind: type, usual: tuple[Any, ...]) -> tuple[Any, ...]:
         reduced = super()._reduced_class(kind, usual)
         # It appears when the first instance is pickled.
         reduced[2][0].pop("__slotnames__", None)
+        # So do empty annotations when they are first read.
+        if reduced[2][0].get("__annotations__") == {}:
+            del reduced[2][0]["__annotations__"]
         return reduced
 
 
