@@ -39,7 +39,8 @@ if __name__ == "__main__":
         def enqueue(way, *call, **options):
             return client.enqueue(*call, key=f"{edition}/{way}", keep=AGES, **options)
 
-        rate = isthmus.Rate(edition, 1, AGES)
+        # Retries count too.
+        rate = isthmus.Rate(edition, 100, AGES)
         enqueue("retried", charge, "order 7", kwargs={"amount": 12}, retries=2, backoff=0.01, rate=rate)
         enqueue("exited", sys.exit, 3)
         enqueue("timed out", time.sleep, 3600, timeout=0.1)

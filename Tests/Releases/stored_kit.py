@@ -45,6 +45,16 @@ def printed_by(script: str, folder: Path, *arguments: str | Path) -> str:
     return subprocess.check_output(command, cwd=folder, text=True, timeout=DEADLINE_SECONDS)
 
 
+def open_shop(parent: Path) -> Path:
+    """A new working directory with stored_steps.py as a module and as `program.py`."""
+    shop = parent / "shop"
+    shop.mkdir()
+    for name in ("stored_steps.py", "program.py"):
+        shutil.copy(STORED.with_name("stored_steps.py"), shop / name)
+    (shop / "TestFunctions").symlink_to(SWIFT_FUNCTIONS[1])
+    return shop
+
+
 def drawn_in_swift(client: isthmus.Client, folder: Path) -> isthmus.Future[list[int]]:
     """A cached call of a Swift function whose result is random."""
     return client.options(cache=folder).submit(isthmus.swift("draw"), {"a": 1}, 3)

@@ -71,6 +71,24 @@ def test_a_stored_result_is_a_hit_until_its_input_changes(stored: Path, tmp_path
     assert [line.split()[0] for line in printed.splitlines() if line.endswith(" hit")] == ["unchanged"]
 
 
+@pytest.mark.parametrize("stored", sorted(STORED.glob(f"*/{PYTHON}/outputs")), ids=title)
+def test_a_stored_result_is_a_hit_until_its_output_changes(stored: Path, tmp_path: Path) -> None:
+    folder = private_copy(stored, tmp_path / "results")
+    with temporary_cluster() as cluster:
+        cluster.prefix = "env", "-C", str(folder)
+        cluster.scheduler()
+        cluster.worker()
+        printed = printed_by("stored_outputs.py", folder, cluster.address)
+        assert printed == (stored / "printed.txt").read_text().replace(" miss\n", " hit\n")
+        changes = {"report.txt": "13", "grown.log": "a line\nmore\n", "shortened.log": "", "done.flag": ""}
+        write_project(folder, changes)
+        printed = printed_by("stored_outputs.py", folder, cluster.address)
+    assert [line.split()[0] for line in printed.splitlines() if line.endswith(" hit")] == [
+        "unchanged",
+        "grown",
+    ]
+
+
 @pytest.mark.parametrize("stored", sorted(STORED.glob("*/swift")), ids=title)
 def test_the_cached_result_of_a_swift_function_is_read_and_cleared(stored: Path, tmp_path: Path) -> None:
     (released,) = stored.glob("cached/*.result")

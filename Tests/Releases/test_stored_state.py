@@ -16,7 +16,7 @@ from stored_kit import BATCHES, FINISHED, PENDING, PYTHON, STORED, private_copy,
 
 import isthmus
 
-STATES = sorted(STORED.glob("*/python*"))
+STATES = sorted(journal.parent for journal in STORED.glob("*/python*/journal"))
 #: The calls of `submit_all` in stored_program.py.
 CALLS = 16
 

@@ -1,13 +1,12 @@
-"""`python Tests/Releases/write_state.py COMMIT`: let a release store the work of the users' scripts.
+"""`python Tests/Releases/write_state.py COMMIT [RECORD...]`: let a release store the work of users' scripts.
 
 It writes journals, dumps of Redis and cached results for this Python, and the records that hold for any
-Python; see README.md.
+Python. README.md has the whole command, which hides the name and the paths of this machine.
 """
 
 from __future__ import annotations
 
 import contextlib
-import getpass
 import json
 import os
 import platform
@@ -16,10 +15,12 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from unittest import mock
 
 from kit.cluster import BINARY, Cluster, eventually
+from kit.servers import Server, machine, runtime_folder
 from stored_kit import (
     BATCHES,
     FINISHED,
@@ -27,6 +28,7 @@ from stored_kit import (
     STORED,
     SWIFT_FUNCTIONS,
     drawn_in_swift,
+    open_shop,
     printed_by,
     redis_server,
     temporary_cluster,
@@ -37,10 +39,8 @@ import isthmus
 from isthmus._base import limits
 
 CHECKOUT = Path(isthmus.__file__).parents[3]
-#: The script runs under a name without a folder, and the client gives no name of this machine.
-RUN_ANONYMOUSLY = (
-    "import platform, sys; platform.node = lambda: 'host'; exec(compile(sys.stdin.read(), {name!r}, 'exec'))"
-)
+#: The script runs under a name without a folder.
+RUN_ANONYMOUSLY = "import sys; exec(compile(sys.stdin.read(), {name!r}, 'exec'))"
 
 Work = Callable[[Cluster, isthmus.Client], None]
 
@@ -48,14 +48,10 @@ Work = Callable[[Cluster, isthmus.Client], None]
 def run_script(name: str, *arguments: str) -> None:
     command = [sys.executable, "-c", RUN_ANONYMOUSLY.format(name=name), *arguments]
     program = Path(__file__).with_name(name).read_text()
-    # Dataclasses and named tuples bring functions of the standard library, with their paths.
-    home = os.environ | {"PYTHONHOME": "/proc/self/cwd"}
-    subprocess.run(command, input=program, text=True, check=True, cwd=sys.base_prefix, env=home)
+    subprocess.run(command, input=program, text=True, check=True, cwd=sys.base_prefix)
 
 
 def start(cluster: Cluster, *options: str) -> isthmus.Client:
-    # The client inside an actor must not give the name of this machine either.
-    (cluster.directory / "sitecustomize.py").write_text("import platform; platform.node = lambda: 'host'")
     # The executors must import the release too, whatever is installed in this environment.
     cluster.environment["PYTHONPATH"] = f"{os.environ['PYTHONPATH']}:{cluster.directory}"
     offer_packages(cluster)
@@ -148,6 +144,78 @@ def fill_outage(cluster: Cluster, client: isthmus.Client) -> None:
             force_a_snapshot(cluster)
 
 
+def finish_steps(client: isthmus.Client) -> None:
+    """No worker is left. Ending its sleep is the way to leave a Swift job between two steps."""
+    eventually(lambda: not client.jobs("running"), "the running jobs are interrupted")
+    jobs = [client.job(status.id) for status in client.jobs()]
+    for job in jobs:
+        if job.status().key.endswith(".swift.between"):
+            assert job.run_now()
+    reports = [(vars(job.status()), list(map(vars, job.details().steps))) for job in jobs]
+    for status, _ in reports:
+        assert ".over" not in status["key"] or status["state"] == "scheduled", "the recording is too slow"
+    client.queue("reports").put(reports).result()
+
+
+def fill_steps(cluster: Cluster, client: isthmus.Client) -> None:
+    """The worker is drained while jobs run, and the scheduler is stopped after it, as for an upgrade."""
+    shop = open_shop(cluster.directory)
+    (shop / "outage").touch()
+    cluster.processes["worker"].terminate()
+    cluster.wait_until_gone("worker")
+    cluster.prefix = "env", "-C", str(shop)
+    cluster.environment["PYTHONPATH"] += f":{shop}"
+    worker = cluster.worker(*SWIFT_FUNCTIONS, "--drain-timeout", "1ms", slots=12)
+    for edition in BATCHES:
+        subprocess.run([sys.executable, "program.py", cluster.address, edition], cwd=shop, check=True)
+        if edition == "in-the-snapshot":
+            force_a_snapshot(cluster)
+    worker.terminate()
+    cluster.wait_until_gone("worker")
+    finish_steps(client)
+
+
+def write_steps(target: Path) -> None:
+    write(target, fill_steps)
+    with tempfile.TemporaryDirectory() as folder:
+        shop = open_shop(Path(folder))
+        (shop / "outage").touch()
+        subprocess.run([sys.executable, "program.py", "state"], cwd=shop, check=True)
+        with isthmus.Client(state=shop / "state", slots=0, shutdown_grace=0) as client:
+            finish_steps(client)
+        shutil.copytree(shop / "state", target / "folder")
+
+
+def write_server(target: Path) -> None:
+    """The state folder of a Swift program, whose requests are Python expressions."""
+    names = "(lambda isthmus, os, time: {})(*map(__import__, ['isthmus', 'os', 'time']))"
+    charge = "isthmus.step('charge', os.system, 'echo >> charged').result()"
+    depot = "os.path.exists('outage') and (os.mkdir({!r}), time.sleep(3600))"
+    requests = {
+        "swift": "swift-job " + names.format(depot.format("swift")),
+        "asleep": "python-job " + names.format(f"[{charge}, isthmus.sleep('cool off', 90 * 365 * 86400)]"),
+    }
+    with tempfile.TemporaryDirectory() as name, runtime_folder() as runtime:
+        folder = Path(name)
+        (folder / "outage").touch()
+        variables = machine(folder, sys.executable) | runtime
+        variables |= {
+            "STATE": "state",
+            "GRACE": "0",
+            "LOGNAME": "user",
+            "PYTHONPATH": os.environ["PYTHONPATH"],
+        }
+        with Server(BINARY.with_name("EmbeddedService"), folder, variables) as server:
+            ids = {way: server.ask(request).removeprefix("ok ") for way, request in requests.items()}
+            state = "python " + names.format(f"isthmus.get_client().job({ids['asleep']!r}).status().state")
+            eventually(lambda: server.ask(state) == "ok scheduled", "the Python job sleeps")
+            eventually((folder / "swift").exists, "the Swift job runs")
+            server.process.terminate()
+            assert server.status() == 0
+        shutil.copytree(folder / "state", target / "folder")
+    (target / "jobs.json").write_text(json.dumps(ids) + "\n")
+
+
 def leave_a_suspended_task(cluster: Cluster, name: str) -> None:
     """Its client stays in the middle of a series of cancellations, for which there is no public call."""
     # It outlives its scheduler, and would keep this program waiting for another one.
@@ -187,12 +255,12 @@ def fill(cluster: Cluster, state: str, work: Work) -> None:
 
 
 def force_a_snapshot(cluster: Cluster) -> None:
-    with mock.patch.object(platform, "node", return_value="host"), cluster.client() as client:
+    with cluster.client() as client:
         while "snapshot taken" not in cluster.log("scheduler"):
             client.submit(len, bytes(10_000)).result()
 
 
-def write(target: Path, folder: Path, work: Work) -> None:
+def write_stores(target: Path, folder: Path, work: Work) -> None:
     for store in ("journal", "redis"):
         cluster = Cluster(folder / store)
         cluster.directory.mkdir(mode=0o700)
@@ -209,6 +277,11 @@ def write(target: Path, folder: Path, work: Work) -> None:
                 shutil.copy(folder / "dump.rdb", target)
         finally:
             cluster.stop_everything()
+
+
+def write(target: Path, work: Work) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        write_stores(target, Path(folder), work)
 
 
 def write_results(target: Path, script: str, *arguments: Path) -> None:
@@ -235,25 +308,25 @@ def write_inputs(target: Path) -> None:
         (target / "printed.txt").write_text(printed_by("stored_inputs.py", target, cluster.address))
 
 
+def write_outputs(target: Path) -> None:
+    with temporary_cluster() as cluster:
+        folder = cluster.directory / "outputs"
+        folder.mkdir()
+        cluster.prefix = "env", "-C", str(folder)
+        start(cluster)
+        printed = printed_by("stored_outputs.py", folder, cluster.address)
+        shutil.copytree(folder, target)
+    (target / "printed.txt").write_text(printed)
+
+
+def write_fingerprints(target: Path) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        write_results(target, "stored_fingerprints.py", write_project(Path(folder)))
+
+
 def write_cancelling(target: Path) -> None:
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        mock.patch.dict(os.environ, LOGNAME="user"),
-        mock.patch.object(platform, "node", return_value="host"),
-        mock.patch.object(limits, "SUSPENSION_IDLE_SECONDS", 3600),
-    ):
-        write(target, Path(folder), fill_cancelling)
-
-
-def write_bindings(target: Path) -> None:
-    """The suffix keeps formatters and linters away from the files."""
-    target.mkdir()
-    for name, source in (
-        ("Zoo.swift.txt", [CHECKOUT / "Tests/Support/BoundModules/zoo"]),
-        ("swift_functions.py.txt", SWIFT_FUNCTIONS),
-    ):
-        command = [BINARY, "bindings", "--python", sys.executable, *source, "-o", target / name]
-        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+    with mock.patch.object(limits, "SUSPENSION_IDLE_SECONDS", 3600):
+        write(target, fill_cancelling)
 
 
 def write_keys(target: Path) -> None:
@@ -262,55 +335,50 @@ def write_keys(target: Path) -> None:
 
 
 def check_anonymous(folder: Path) -> None:
-    # A name follows that of its field. Alone, a short one would also be found in random bytes.
-    words = [f"host{platform.node()}", f'"{platform.node()}"', f"user{getpass.getuser()}"]
-    words += [
-        Path.home(),
-        tempfile.gettempdir(),
-        sys.prefix,
-        sys.base_prefix,
-        CHECKOUT,
-        Path(__file__).parent,
-    ]
+    words = [Path.home(), Path(__file__).parents[2]]
     for path in filter(Path.is_file, folder.rglob("*")):
         for word in words:
             assert os.fsencode(word) not in path.read_bytes(), f"{path} contains {word}"
 
 
-def main(commit: str) -> None:
+#: Each record, with its folder and its writer. Those outside the folder of a Python hold for any Python.
+RECORDS: dict[str, tuple[str, Callable[[Path], None]]] = {
+    "tasks": (PYTHON, partial(write, work=fill_tasks)),
+    "services": (f"{PYTHON}/services", partial(write, work=fill_services)),
+    "code": (f"{PYTHON}/code", partial(write, work=fill_code)),
+    "failures": (f"{PYTHON}/failures", partial(write, work=fill_failures)),
+    "outage": (f"{PYTHON}/outage", partial(write, work=fill_outage)),
+    "steps": (f"{PYTHON}/steps", write_steps),
+    "results": (f"{PYTHON}/results", partial(write_results, script="stored_results.py")),
+    "fingerprints": (f"{PYTHON}/fingerprints", write_fingerprints),
+    "inputs": (f"{PYTHON}/inputs", write_inputs),
+    "outputs": (f"{PYTHON}/outputs", write_outputs),
+    "cancelling": ("cancelling", write_cancelling),
+    "server": ("server", write_server),
+    "swift": ("swift", write_swift_result),
+    "keys": ("keys", write_keys),
+}
+
+
+def main(commit: str, *records: str) -> None:
     head = subprocess.run(
         ["git", "-C", CHECKOUT, "rev-parse", "HEAD"], check=True, capture_output=True, text=True
     )
     if not head.stdout.startswith(commit) or not BINARY.is_relative_to(CHECKOUT):
         sys.exit(f"Set PYTHONPATH and ISTHMUS_BINARY to the package and the executable of {commit}.")
-    target = STORED / commit / PYTHON
-    target.mkdir(parents=True)
-    for place, work in (
-        (target, fill_tasks),
-        (target / "services", fill_services),
-        (target / "code", fill_code),
-        (target / "failures", fill_failures),
-        (target / "outage", fill_outage),
-    ):
-        with tempfile.TemporaryDirectory() as folder, mock.patch.dict(os.environ, LOGNAME="user"):
-            write(place, Path(folder), work)
-    write_results(target / "results", "stored_results.py")
-    # The record of a run has the host that each worker gives, which it takes from the kernel.
-    run = target / "results/pipeline/runs/1/run.json"
-    run.write_text(run.read_text().replace(f'"{platform.node()}"', '"host"'))
-    with tempfile.TemporaryDirectory() as folder:
-        write_results(target / "fingerprints", "stored_fingerprints.py", write_project(Path(folder)))
-    write_inputs(target / "inputs")
-    if not (cancelling := STORED / commit / "cancelling").exists():
-        write_cancelling(cancelling)
-    if not (bindings := STORED / commit / "bindings").exists():
-        write_bindings(bindings)
-    if not (swift := STORED / commit / "swift").exists():
-        write_swift_result(swift)
-    if not (keys := STORED / commit / "keys").exists():
-        write_keys(keys)
+    # Pickles and tracebacks have the paths of the release, of Python and of temporary files.
+    places = {Path(path).parts[1] for path in (CHECKOUT, sys.prefix, sys.base_prefix, tempfile.gettempdir())}
+    if (platform.node(), os.environ.get("LOGNAME"), places) != ("host", "user", {"srv"}):
+        sys.exit("The records would name this machine. Use the command in Tests/Releases/README.md.")
+    for record in records or RECORDS:
+        folder, writer = RECORDS[record]
+        target = STORED / commit / folder
+        # The folder of the tasks has the other records of its Python too.
+        if not (target / "journal" if record == "tasks" else target).exists():
+            target.parent.mkdir(parents=True, exist_ok=True)
+            writer(target)
     check_anonymous(STORED / commit)
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(*sys.argv[1:])
