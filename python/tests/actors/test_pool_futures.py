@@ -8,12 +8,13 @@ import contextlib
 import math
 import operator
 import os
+import threading
 from concurrent.futures import CancelledError
 from functools import partial
 
 import pytest
 from kit.cluster import DEADLINE_SECONDS as WAIT
-from kit.cluster import RELEASE, eventually
+from kit.cluster import RELEASE, eventually, temporary_cluster
 from pool_classes import Model, wait_for
 
 import isthmus
@@ -260,3 +261,31 @@ def test_a_wait_that_times_out_names_the_failing_constructor(client, tmp_path, s
                 wait()
     finally:
         pool.kill()
+
+
+def test_held_calls_end_with_their_session():
+    with temporary_cluster() as servers:
+        scheduler = servers.scheduler()
+        servers.worker(slots=1)
+        client = servers.client(reconnect_timeout=0.1)
+        pool = client.actor_pool(threading.Event, size=1, serving=Serving())
+        first = client.submit(str, pool.submit("wait"))
+        second = client.submit(str, first)
+        scheduler.kill()
+        assert isinstance(second.exception(WAIT), isthmus.SessionLost)
+        servers.stop_everything(drain=False)
+
+
+def test_the_held_calls_of_a_task_are_cancelled_with_it(client, tmp_path):
+    def inside():
+        own = isthmus.current()
+        pool = own.actor_pool(Model, size=1, serving=SERVING)
+        held = own.submit(str, pool.submit("hold", tmp_path / "gate"))
+        held.add_done_callback(lambda _: (tmp_path / f"cancelled-{held.cancelled()}").touch())
+        (tmp_path / "submitted").touch()
+        held.result()
+
+    parent = client.options(grace=WAIT).submit(inside)
+    eventually((tmp_path / "submitted").exists, "the call is held")
+    assert parent.cancel(running=True)
+    eventually((tmp_path / "cancelled-True").exists, "the call is cancelled")

@@ -138,7 +138,8 @@ class _StampPickler(_OwnersPickler):
             raise pickle.PicklingError("the pickle of a future does not say which one it is")
         if type(value) is functools.partial:
             # Its attributes turn from None into an empty dict when they are first read.
-            make, arguments, (*parts, attributes) = value.__reduce__()
+            reduced: Any = value.__reduce__()
+            make, arguments, (*parts, attributes) = reduced
             return make, arguments, (*parts, attributes or None)
         return super().reducer_override(value)
 

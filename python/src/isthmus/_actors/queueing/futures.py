@@ -370,7 +370,10 @@ class BatchedFuture(QueuedFuture[T]):
             raise passed_on(error)
         if self._sent_value is None:
             assert self.pool is not None, "it is kept for this"
-            self._sent_value = self.pool.put(self.result())
+            sent = self.pool.put(self.result())
+            with outcome_lock:
+                # Another thread may have been faster, and the task that it submits needs its future.
+                self._sent_value = self._sent_value or sent
         return self._sent_value.sequence_in(self._owner)
 
     def __del__(self) -> None:
