@@ -9,13 +9,15 @@ import shutil
 from pathlib import Path
 from typing import Final
 
+from isthmus_bridge.base.text_files import read_text
+
 DIFFERENCES_SHOWN_MAX: Final = 60
 """Lines of a difference in a message: about one screen."""
 
 
 def _read(path: Path) -> str:
     """Editors and checkouts may add a byte order mark and carriage returns."""
-    return path.read_text(encoding="utf-8-sig", errors="replace")
+    return read_text(path, "replace")
 
 
 def check(path: Path, text: str) -> None:

@@ -36,6 +36,7 @@ def logical_lines(text: str) -> list[str]:
     As in pip, nothing takes the place of a backslash, so a line may end in the middle of a word.
     """
     lines = [""]
+    # A program may have read the lines of `packages` from a file without dropping its byte order mark.
     for whole in text.removeprefix("\ufeff").splitlines():
         line = re.sub(r"(^|\s)#.*", "", whole).rstrip()
         # An option is never the rest of a word.

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import codecs
 import os
 import stat
 from pathlib import Path
 from typing import Final, NamedTuple
+
+from isthmus_bridge.base.text_files import read_text
 
 from ..errors import ClusterError
 
@@ -39,9 +40,7 @@ def read_keys(path: str | os.PathLike[str]) -> Keys:
                 f"{place} can be read by others (mode {mode:04o}): {_remedy(place, status)}, and make new "
                 "keys if somebody may have read it"
             )
-        content = place.read_bytes()
-        is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        text = content.decode("utf-16" if is_wide else "utf-8-sig")
+        text = read_text(place)
     except OSError as error:
         raise ClusterError(
             f"the key file {place} cannot be read: {error.strerror}. `isthmus keys` makes key files"

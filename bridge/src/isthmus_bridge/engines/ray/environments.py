@@ -22,6 +22,7 @@ from typing import Any
 
 from isthmus_bridge.backends.base import BackendError
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS
+from isthmus_bridge.base.text_files import read_text
 from isthmus_bridge.engines.ray.private_names import RAY
 
 __all__ = ["PIN_SECONDS", "checked", "local_paths", "pin", "read", "uploaded"]
@@ -54,7 +55,7 @@ def checked(environment: Any) -> dict[str, Any]:
 def read(path: str) -> dict[str, Any]:
     """The checked environment in a JSON file. Raises `BackendError`."""
     try:
-        environment = checked(json.loads(Path(path).expanduser().read_text(encoding="utf-8-sig")))
+        environment = checked(json.loads(read_text(Path(path).expanduser())))
     except (OSError, ValueError) as error:
         raise BackendError(f"{path} is not a JSON file with a runtime_env: {error}") from error
     for local in local_paths(environment):

@@ -24,7 +24,6 @@ the clients of the old environment log a warning that names the file. If you reb
 from __future__ import annotations
 
 import base64
-import codecs
 import contextlib
 import json
 import os
@@ -33,6 +32,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, Final
 
+from isthmus_bridge.base.text_files import read_text
 from isthmus_bridge.packages import local
 from isthmus_bridge.packages.lines import FILES, INDEXES, REQUIREMENTS, options_in
 from isthmus_bridge.packages.plans import PackagesError
@@ -182,11 +182,8 @@ class ProjectFiles:
         if self._text_bytes > PROJECT_BYTES_MAX:
             words = f"project: with {file}, its files have more than {PROJECT_BYTES_MAX >> 20} MiB"
             raise LimitExceeded(f"{words}: give the output of `uv export` as packages", self._text_bytes)
-        data = file.read_bytes()
         try:
-            # PowerShell saves the output of `pip freeze` in UTF-16.
-            is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-            return data.decode("utf-16" if is_wide else "utf-8-sig").replace("\r\n", "\n")
+            return read_text(file)
         except UnicodeDecodeError:
             raise ValueError(f"project: {file} is not in UTF-8: save it so") from None
 
@@ -200,7 +197,7 @@ def unsent_indexes() -> dict[str, list[int]]:
     given = os.environ.get("UV_CONFIG_FILE")
     for file in [given] if given else [f"{user}/uv/uv.toml", "/etc/uv/uv.toml"]:
         with contextlib.suppress(OSError):
-            text = Path(file).read_text("utf-8", "replace")
+            text = read_text(Path(file), "replace")
             found[file] = [value for key, value in _strings(text) if key in _INDEXES]
     return {name: list(map(local.index_checksum, some)) for name, some in found.items() if some}
 

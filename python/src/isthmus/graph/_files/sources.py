@@ -18,6 +18,7 @@ from typing import IO, Any, Final
 import numpy as np
 import pyarrow as pa
 
+from isthmus_bridge.base.text_files import marked_encoding
 from isthmus_bridge.runtime.files.listing import Found, files_of
 from isthmus_bridge.runtime.files.names import shown
 from isthmus_bridge.runtime.files.reading import Copy, is_fetched_whole, opened
@@ -35,13 +36,6 @@ _COMPRESSIONS: Final = {
     b"\xfd7zXZ\0": "xz",
     b"\x28\xb5\x2f\xfd": "zstd",
     **{b"BZh%d%b" % (level, rest): "bz2" for level in range(1, 10) for rest in (b"1AY&SY", b"\x17rE8P\x90")},
-}
-_MARKS: Final = {
-    codecs.BOM_UTF32_LE: "utf-32",
-    codecs.BOM_UTF32_BE: "utf-32",
-    codecs.BOM_UTF16_LE: "utf-16",
-    codecs.BOM_UTF16_BE: "utf-16",
-    codecs.BOM_UTF8: "utf-8",
 }
 #: Enough for the signature of a tar file, and nearly always for the end of a line.
 _HEAD_BYTES: Final = 1 << 16
@@ -126,8 +120,7 @@ def _examined(file: File, head: bytes, inner: str | None, encoding: str | None) 
         return _examined(replace(file, content=whole(file)), head, None, encoding)
     if head.startswith(b"\xd0\xcf\x11\xe0"):
         raise file.error(None, "this is an old workbook, or one with a password. Save it as xlsx or CSV")
-    marked = next((kind for mark, kind in _MARKS.items() if head.startswith(mark)), None)
-    encoding = marked or codecs.lookup(encoding or "utf-8").name.removesuffix("-sig")
+    encoding = codecs.lookup(marked_encoding(head) or encoding or "utf-8").name.removesuffix("-sig")
     if head.startswith(b"PK\x03\x04") or (head[257:262] == b"ustar" and b"\0" in head):
         raise file.error(None, "this is an archive, but no plain zip. Unpack it")
     if encoding == "utf-8" and b"\0" in head[: head.find(b"\n") + 1 or None]:
