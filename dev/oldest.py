@@ -45,7 +45,7 @@ INTEGRATIONS = {
         "python/tests/session/test_epochs.py "
         "Tests/Cluster/transport/test_client_chunk_port.py",
     ),
-    "packages": Integration("uv", "Tests/Cluster/client/test_packages.py"),
+    "packages": Integration("tomli tomli-w uv", "Tests/Cluster/client/test_packages.py"),
     "optuna": Integration("optuna", "python/tests/ml/test_ml_optuna.py"),
     "otel": Integration(
         "opentelemetry-exporter-otlp-proto-http opentelemetry-sdk",

@@ -97,14 +97,14 @@ for release in 3.0.0 3.1.3; do
         install_packages --no-deps --target ".venv/cloudpickle/$release" "cloudpickle==$release"
 done
 
-# What a Swift program with IsthmusEmbedded fetches for a bare Python. Only Python 3.10 needs tomli.
+# What a Swift program with IsthmusEmbedded fetches for a bare Python.
 download_essentials() {
     # shellcheck disable=SC2086  # It is a list.
     .venv/bin/python -m pip download --quiet --no-deps --only-binary :all: --python-version 3.10 \
         --dest .venv/essentials $essentials && mkdir -p .venv/essentials &&
         echo "$essentials" >.venv/essentials/.complete
 }
-essentials="$(grep -E '^(cloudpickle|uv)==' dev/requirements.txt | xargs) tomli==2.5.0"
+essentials=$(grep -E '^(cloudpickle|tomli|tomli-w|uv)==' dev/requirements.txt | xargs)
 grep -qsxF "$essentials" .venv/essentials/.complete || optional essentials download_essentials
 
 # Other Pythons

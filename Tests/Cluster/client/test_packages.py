@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import json
 import logging
 import os
 import shutil
@@ -14,9 +15,13 @@ import time
 import traceback
 from pathlib import Path
 
+import cloudpickle
 import pytest
+import uv
 from kit.cluster import DEADLINE_SECONDS as SECONDS
 from kit.cluster import STORED, eventually, is_alive, temporary_cluster
+from kit.needs import VENV
+from kit.servers import bare_python
 from kit.wheels import settings, slow_source, wheel
 
 import isthmus
@@ -195,6 +200,26 @@ def test_a_worker_that_cannot_build_leaves_the_work_to_others(cluster, wheels, t
             value(view)
 
 
+@pytest.mark.parametrize("own_tomli", [None, "2.3"])
+def test_a_worker_fetches_the_libraries_for_toml_that_its_python_lacks(cluster, wheels, tmp_path, own_tomli):
+    python = bare_python(tmp_path)
+    (site,) = tmp_path.glob("bare/lib/*/site-packages")
+    (site / "cloudpickle").symlink_to(Path(cloudpickle.__file__).parent)
+    if own_tomli:
+        shutil.unpack_archive(wheel(tmp_path, "tomli", own_tomli), site, "zip")
+    (tmp_path / "pyproject.toml").write_text(PROJECT + 'dependencies = ["numpy==0.1"]')
+    cluster.scheduler()
+    cluster.environment = settings(wheels, tmp_path / "caches")
+    cluster.environment["PATH"] = f"{Path(uv.find_uv_bin()).parent}:{os.defpath}"
+    cluster.environment["UV_FIND_LINKS"] += f",{tmp_path}"
+    cluster.start("worker", "worker", "--connect", cluster.address, "--slots", "1", "--python", str(python))
+    with pytest.raises(isthmus.InitializerFailed, match=r"lacks tomli==\S+ tomli-w==\S+, which could not be"):
+        value(cluster.client(packages=["small"]))
+    for file in (VENV / "essentials").glob("tomli*.whl"):
+        shutil.copy(file, tmp_path)
+    assert value(cluster.client(project=tmp_path)) == "0.1"
+
+
 def test_the_cure_for_a_missing_library_is_to_list_it(standing):
     client = standing.client(packages=["numpy==0.1"])
     for future in (client.submit(pytest.approx, 1), client.submit(exec, "import pytest", {})):
@@ -363,6 +388,8 @@ def test_a_stored_request_is_read():
 
     plan = plans.of((STORED / "packages-1.json").read_bytes())
     assert (plan.packages, plan.is_project, plan.files["uv.lock"]) == (["small"], True, "version = 1\n")
+    marked = json.loads((STORED / "packages-1.json").read_bytes()) | {"lock": "\ufeffversion = 1\n"}
+    assert plans.of(json.dumps(marked).encode()).files == plan.files
 
 
 @pytest.mark.long

@@ -121,17 +121,15 @@ def test_a_project_in_toml_1_1_is_what_uv_sync_installs(machines, url):
     assert installed(machines.folder / "synced") == {"tax": "2.0 private"}
 
 
-@pytest.mark.parametrize(
-    ("newer", "older"),
-    [
-        (r'"\e\xE9 \\x41 12:30 ,}"', r'"\u001b\u00e9 \\x41 12:30 ,}"'),
-        ("'''\\e #\n,}'''", "'''\\e #\n,}'''"),
-        ("[07:32, 1979-05-27T07:32-07:00]", "[07:32:00, 1979-05-27T07:32:00-07:00]"),
-        ("{\r\n b = [1, # one\n 2], c = {d = 1,}, # c\n}", "{b = [1, 2], c = {d = 1}}"),
-    ],
-)
-def test_values_of_toml_1_1(newer, older):
-    assert tables.parsed(f"a = {newer}\nz = {{\n}}", "") == tables.parsed(f"a = {older}\nz = {{}}", "")
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_the_settings_of_a_worker_are_read_by_their_byte_order_mark(machines, encoding):
+    file = machines.folder / "uv/uv.toml"
+    text = f"# café\n{file.read_text()}"
+    file.write_text(text, encoding)
+    assert machines.install("lib<2", within=None) == {"lib": "1.0 public"}
+    file.write_text(text, "latin-1")
+    with pytest.raises(PackagesError, match=r"uv\.toml is not in UTF-8"):
+        machines.install("lib<2", within=None)
 
 
 @pytest.mark.parametrize("mistake", ["{,}", "{b = 1,,}", "}", r'"\x1"', "07:32.5"])

@@ -178,4 +178,4 @@ def test_the_error_names_what_only_an_installation_has(program, tmp_path):
 
 
 def test_it_fetches_the_versions_that_are_tested():
-    assert all(metadata.version(name) == PINS[name] for name in ("cloudpickle", "uv"))
+    assert {name: metadata.version(name) for name in PINS} == PINS

@@ -34,6 +34,8 @@ OLDEST: Final = {
     "pyzmq": "25.1",
     "ray": "2.52",
     "redis": "3.5.3",
+    "tomli": "2.4",
+    "tomli-w": "1.2",
     "torch": "2.6",
     "tqdm": "4.64",
     "uv": "0.10",

@@ -1,7 +1,7 @@
 """Provides one environment for a worker, and keeps it in the cache until the worker ends this process.
 
-It is run as a file, and needs only the standard library (and `tomli` for a project on Python 3.10). Standard
-input is a file with the client's request. Descriptor 3 is a socket to the worker, which gets these lines:
+It is run as a file, and needs only the standard library, tomli and tomli-w. Standard input is a file with the
+client's request. Descriptor 3 is a socket to the worker, which gets these lines:
 
     note TEXT       something of the project is not used
     progress TEXT

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from isthmus_bridge.base.oldest import OLDEST, numbers
-from isthmus_bridge.packages import bundle, local, origins, shadowed, tables
+from isthmus_bridge.packages import bundle, essentials, local, origins, shadowed, tables
 from isthmus_bridge.packages.cache import Entry
 from isthmus_bridge.packages.plans import PackagesError, Plan, name_of
 from isthmus_bridge.packages.projects import Project
@@ -40,6 +40,7 @@ def provide(plan: Plan, say: Callable[[str, str], None]) -> str:
     lent = dict(_link(spec.name, os.path.realpath(spec.origin)) for spec in specs if spec.origin)
     if bundle.FOLDER.exists():
         return _provide_bundled(plan, lent)
+    essentials.provide_toml()
     tree = Tree(plan, Path("/client"))
     settings = Settings(tree)
     if names := settings.lacking():

@@ -21,22 +21,23 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-PINS: Final = {"cloudpickle": "3.1.2", "tomli": "2.5.0", "uv": "0.13.15"}
+PINS: Final = {"cloudpickle": "3.1.2", "tomli": "2.5.0", "tomli-w": "1.2.0", "uv": "0.13.15"}
+_TOML: Final = ("tomli", "tomli-w")
 
 
 def check_version() -> None:
-    """Exit if this Python is too old."""
-    if sys.version_info[:2] < (3, 10):  # noqa: UP036 - nobody has checked this Python yet
-        sys.exit(f"it is Python {platform.python_version()}, and Isthmus needs 3.10 or later")
+    """Exit if this Python is not supported."""
+    major, minor = sys.version_info[:2]
+    # An older Python could not import `executors.suitability`, which has the same bounds.
+    if not (3, 10) <= (major, minor) <= (3, 14):
+        sys.exit(f"it is Python {major}.{minor}, which is not supported: choose one from 3.10 to 3.14")
 
 
 def _lacking(needs_uv: bool) -> list[str]:
-    names = ["cloudpickle"]
-    if needs_uv and sys.version_info < (3, 11):
-        names.append("tomli")
+    names = ["cloudpickle", *(_TOML if needs_uv else ())]
     if needs_uv and shutil.which("uv") is None:
         names.append("uv")
-    return [f"{name}=={PINS[name]}" for name in names if importlib.util.find_spec(name) is None]
+    return [f"{name}=={PINS[name]}" for name in names if not importlib.util.find_spec(name.replace("-", "_"))]
 
 
 def _installer() -> list[str] | None:
@@ -108,6 +109,22 @@ def fetch(*, needs_uv: bool) -> Path | None:
                 f"isthmus note streams need a newer cloudpickle, which could not be fetched: install {newer}"
             )
     return _fetched(lacking) if lacking else None
+
+
+def provide_toml() -> None:
+    """Let this process import tomli and tomli-w. Raises `PackagesError`.
+
+    The Python of a worker need not be the one in which Isthmus and its dependencies are installed.
+    """
+    from isthmus_bridge.base.oldest import OLDEST, numbers, version_of
+    from isthmus_bridge.packages.plans import PackagesError
+
+    lacking = [name for name in _TOML if numbers(version_of(name)) < numbers(OLDEST[name])]
+    if lacking:
+        try:
+            sys.path.insert(0, str(_fetched([f"{name}=={PINS[name]}" for name in lacking])))
+        except SystemExit as error:
+            raise PackagesError(f"{sys.executable} cannot read TOML: {error}") from None
 
 
 def _fetched(requirements: list[str]) -> Path:

@@ -67,7 +67,8 @@ def of(request: bytes) -> Plan:
     asked = json.loads(request)
     if asked["version"] == 1:
         names = {"project": "pyproject.toml", "lock": "uv.lock"}
-        files = {name: asked.pop(key) for key, name in names.items() if key in asked}
+        # Journals keep such requests, whose texts may begin with the byte order mark of their files.
+        files = {name: asked.pop(key).removeprefix("\ufeff") for key, name in names.items() if key in asked}
         asked |= {"files": files, "is_project": bool(files)}
     elif asked["version"] != 2:
         raise PackagesError("the client is of a later release: upgrade the worker")

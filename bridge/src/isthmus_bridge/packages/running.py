@@ -54,12 +54,6 @@ class Uv:
         self._variables = dict(settings.variables)
         tables.write(self.scratch / "uv.toml", settings.table)
         self._options = ["--config-file", str(self.scratch / "uv.toml")]
-        if settings.is_unread:
-            # uv finds that file and the worker's by itself.
-            given = os.environ.get("UV_CONFIG_FILE")
-            if given and any(settings.table.values()):
-                raise PackagesError(f"its settings need tomli: {sys.executable} -m pip install tomli")
-            self._options = ["--config-file", given] if given else []
 
     def run(
         self, *arguments: str, project: Path | None = None, is_told: bool = True, seen: set[str] | None = None

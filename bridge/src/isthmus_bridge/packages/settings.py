@@ -31,6 +31,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from isthmus_bridge.base.text_files import read_text
 from isthmus_bridge.packages import local, tables
 from isthmus_bridge.packages.plans import PackagesError
 from isthmus_bridge.packages.tables import Table, get
@@ -112,12 +113,11 @@ class Settings:
         """The client's folders of wheels, also those that the worker does not have."""
         self.skipped: list[str] = []
         """The client's indexes that uv would take for empty here, and go on to the next."""
-        self._files = {str(file): file.read_text("utf-8") for file in _own_files()}
-        for path, text in self._files.items() if tables.has_parser() else ():
+        self._files = {str(file): _read(file) for file in _own_files()}
+        for path, text in self._files.items():
             table = tables.parsed(text, path)
             tree.locate_indexes(table, os.path.dirname(path))
             self.table = merged(self.table, _lifted(table))
-        self.is_unread = bool(self._files) and not tables.has_parser()
         self.is_offline = _is_set("UV_OFFLINE") or bool(self.table.get("offline"))
         self._of_variables = _indexes_of_variables()
         tree.locate_indexes(self._of_variables, os.getcwd())
@@ -247,6 +247,13 @@ def _indexes_of_variables() -> Table:
 
 def _is_set(name: str) -> bool:
     return os.environ.get(name, "").lower() in {"1", "true", "t", "yes", "y", "on"}
+
+
+def _read(file: Path) -> str:
+    try:
+        return read_text(file)
+    except UnicodeDecodeError:
+        raise PackagesError(f"{file} is not in UTF-8: save it so") from None
 
 
 def _own_files() -> list[Path]:

@@ -1,40 +1,28 @@
-"""Reads and writes TOML."""
+"""Reads, checks and writes the tables of TOML files.
+
+tomli reads TOML 1.1, as uv does, and `tomllib` does not. The libraries are imported on first use, because a
+worker may have to fetch them first, and a bundle needs none.
+"""
 
 from __future__ import annotations
 
-import contextlib
-import importlib
-import importlib.util
-import json
-import sys
 import textwrap
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
-from isthmus_bridge.packages.newer_toml import as_older
 from isthmus_bridge.packages.plans import PackagesError
 
-__all__ = ["Table", "get", "has_parser", "parsed", "write"]
+__all__ = ["Table", "get", "parsed", "write"]
 
 Table = dict[str, Any]
-
-_PARSER: Final = "tomllib" if sys.version_info >= (3, 11) else "tomli"
-
-
-def has_parser() -> bool:
-    """A list of packages can be installed without one."""
-    return importlib.util.find_spec(_PARSER) is not None
 
 
 def parsed(text: str, path: str) -> Table:
     """Raises `PackagesError`."""
-    if not has_parser():
-        raise PackagesError(f"a project needs tomli there: {sys.executable} -m pip install tomli")
-    loads, text = importlib.import_module(_PARSER).loads, text.removeprefix("\ufeff")
-    with contextlib.suppress(ValueError):
-        return dict(loads(text))
+    import tomli
+
     try:
-        return dict(loads(as_older(text)))
+        return tomli.loads(text)
     except ValueError as error:
         raise PackagesError(f"{path} is no valid {Path(path).name}: {error}") from None
 
@@ -54,25 +42,8 @@ def get(table: Table, key: str, kind: type = dict, items: type = object) -> Any:
 
 
 def write(path: Path, table: Table) -> None:
-    """The standard library has no writer."""
+    """Write the file, and create its folder."""
+    import tomli_w
+
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(_section(table, ""), "utf-8")
-
-
-def _section(table: Table, name: str) -> str:
-    """Each key has a line of its own, since uv quotes the line of a mistake."""
-    text = "".join(f"{_line(key)} = {_line(one)}\n" for key, one in table.items() if type(one) is not dict)
-    for key, one in table.items():
-        if type(one) is dict:
-            text += f"[{name}{_line(key)}]\n" + _section(one, f"{name}{_line(key)}.")
-    return text
-
-
-def _line(value: Any) -> str:
-    if isinstance(value, dict):
-        return "{" + ", ".join(f"{_line(key)} = {_line(one)}" for key, one in value.items()) + "}"
-    if isinstance(value, list):
-        return "[" + ", ".join(map(_line, value)) + "]"
-    if isinstance(value, float):
-        return repr(value)
-    return json.dumps(value, ensure_ascii=False, default=lambda date: date.isoformat())
+    path.write_text(tomli_w.dumps(table), "utf-8")

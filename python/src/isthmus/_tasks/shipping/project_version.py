@@ -19,7 +19,8 @@ def dynamic_version(folder: str, text: str) -> str:
     try:
         document = tables.parsed(text, folder)
         found = _read(Path(folder), document) if "version" in get(document, "project.dynamic", list) else ""
-    except (PackagesError, OSError, SyntaxError, ValueError):
+    # The environment of a task gets this package from its worker, without tomli.
+    except (PackagesError, ImportError, OSError, SyntaxError, ValueError):
         return ""
     return found if _VERSION.fullmatch(found) else ""
 
