@@ -84,7 +84,9 @@ def test_a_cluster_that_cannot_start_executors_reports_why(
 ) -> None:
     binary = tmp_path / "isthmus"
     binary.write_text(
-        "#!/bin/sh\necho '2026-01-01T00:00:00.000Z error worker: no room' >&2\nexec sleep 600\n"
+        "#!/bin/sh\n"
+        """echo '{"time":"00:00Z","level":"error","logger":"worker","message":"no room"}' >&2\n"""
+        "exec sleep 600\n"
     )
     binary.chmod(0o700)
     monkeypatch.setenv("ISTHMUS_BINARY", str(binary))

@@ -14,7 +14,6 @@ import json
 import logging
 import math
 import os
-import re
 import select
 import shutil
 import signal
@@ -35,16 +34,13 @@ from .._base import limits
 from .._base.folder import working_directory
 from .._base.hyperlink import Hyperlink
 from ..errors import ClusterError
-from . import libpython
+from . import cluster_log, libpython
 from .hosted import repeat_warnings
 from .state_folder import StateFolder
 
-_LOG_TAIL_BYTES: Final = 4_000
-#: Matches a line of the log with level "error".
-_ERROR: Final = re.compile(r"^\S+ error ", re.MULTILINE)
 _DROPPED: Final = "tasks are dropped with the process of the task that submitted them"
-_UNCLEAN_END: Final = re.compile(r'\S+ warning \S+ an executor did not end cleanly .*?why=(".*")\n')
-_REMOVED_FILES: Final = re.compile(r'\S+ warning \S+ (files that tasks have written .*?) files="?(.*?)"?\n')
+_UNCLEAN_END: Final = "an executor did not end cleanly"
+_REMOVED_FILES: Final = "files that tasks have written "
 #: The number of the system call, which is the same on x86-64 and on Arm.
 _PIDFD_OPEN: Final = 434
 
@@ -222,7 +218,7 @@ class Cluster:
         #: The working directory of its tasks, if they run on this machine.
         self.folder = working_directory() if on is None else None
         self._is_hosted, self._stopped = on is not None, threading.Event()
-        command = [str(binary), "up", "--embedded", "--directory", str(self.directory)]
+        command = [str(binary), "up", "--embedded", "--log-format=json", "--directory", str(self.directory)]
         #: Unless it is given, the cluster chooses it and says so when it is ready; older releases do not.
         self.slots = slots
         #: Whether all its tasks run on this machine.
@@ -277,7 +273,7 @@ class Cluster:
         line = b""
         while not line.endswith(b"\n"):
             waited = time.monotonic() - began
-            if patience == usual and _ERROR.search(self._log_tail()):
+            if patience == usual and self._has_logged_error():
                 patience = waited + limits.START_WITH_ERROR_SECONDS
             if waited >= patience:
                 self._give_up(f"did not become ready within {waited:.0f} s")
@@ -350,7 +346,7 @@ class Cluster:
         if self.descriptor >= 0:
             os.close(self.descriptor)
             self.descriptor = -1
-        if warns and _DROPPED in self._log_tail():
+        if warns and any(_DROPPED in event.message for event in self._last_events()):
             logging.getLogger("isthmus").warning(
                 "the embedded cluster has dropped unfinished tasks that other tasks had submitted; to let "
                 "them finish, wait for their futures in the task that submits them"
@@ -397,12 +393,12 @@ class Cluster:
     def _repeat_unclean_ends(self) -> None:
         """The user does not see the cluster's own log."""
         with contextlib.suppress(OSError), self.log.open(errors="replace") as log:
-            for found in filter(None, map(_UNCLEAN_END.fullmatch, log)):
-                why = json.loads(found[1])
-                logging.getLogger("isthmus").warning("an executor did not end cleanly: %s", why)
-            log.seek(0)
-            for found in filter(None, map(_REMOVED_FILES.fullmatch, log)):
-                logging.getLogger("isthmus").warning("%s. The files were: %s", *found.groups())
+            for event in cluster_log.events(log):
+                if event.message == _UNCLEAN_END:
+                    logging.getLogger("isthmus").warning("%s: %s", event.message, event.fields["why"])
+                elif event.message.startswith(_REMOVED_FILES):
+                    files = event.fields["files"]
+                    logging.getLogger("isthmus").warning("%s. The files were: %s", event.message, files)
 
     def _give_up(self, words: str) -> None:
         message = f"the embedded cluster {words}{self.quoted_log()}"
@@ -416,15 +412,15 @@ class Cluster:
             return f"was killed by {signal.Signals(-code).name}"
         return f"ended with exit code {code}"
 
-    def _log_tail(self) -> str:
-        try:
-            return self.log.read_bytes()[-_LOG_TAIL_BYTES:].decode(errors="replace").strip()
-        except OSError:
-            return ""
+    def _last_events(self) -> Iterator[cluster_log.Event]:
+        return cluster_log.events(cluster_log.last_lines(self.log))
+
+    def _has_logged_error(self) -> bool:
+        return any(event.level == "error" for event in self._last_events())
 
     def quoted_log(self) -> str:
         """The end of the log, to be appended to a sentence; empty if there is none."""
-        tail = self._log_tail()
+        tail = cluster_log.tail(self.log)
         return f". The end of its log:\n{tail}" if tail else ""
 
 

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import json
 import logging
 import re
 import threading
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from .._base import limits
 from ..options import TaskOptions
-
-_WARNING: Final = r'\S+ warning autoscaler: (?:failure|engine) .*?why=(".*")'
+from . import cluster_log
 
 
 def check_host(on: object, address: str | None, python: object, max_workers: int | None) -> None:
@@ -53,8 +51,9 @@ def repeat_warnings(log: Path, stopped: threading.Event) -> None:
         rest = last = ""
         while not stopped.wait(limits.START_LOOK_SECONDS):
             *lines, rest = (rest + file.read()).split("\n")
-            for line in lines:
-                if (found := re.fullmatch(_WARNING, line)) and found[1] != last:
-                    last = found[1]
-                    why = re.sub("^it ", "a node ", json.loads(last))
+            for event in cluster_log.events(lines):
+                is_failure = event.logger == "autoscaler" and event.message in {"failure", "engine"}
+                if is_failure and event.level == "warning" and event.fields["why"] != last:
+                    last = event.fields["why"]
+                    why = re.sub("^it ", "a node ", last)
                     logging.getLogger("isthmus").warning("workers on the engine: %s", why)
