@@ -7,6 +7,7 @@ from isthmus_bridge.base.adapters import Adapter
 __all__ = ["RAY"]
 
 RAY: Final = Adapter(
+    accelerator_managers="ray._private.accelerators:get_all_accelerator_managers",
     auto_init_hook="ray._private.auto_init_hook",
     head_resource="ray._common.constants:HEAD_NODE_RESOURCE_NAME",
     worker="ray._private.worker",

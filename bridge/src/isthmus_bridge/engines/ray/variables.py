@@ -2,17 +2,32 @@
 
 from __future__ import annotations
 
+import contextlib
+import functools
 from typing import Final
 
-__all__ = ["OF_DEVICES", "literal", "of_client", "warning"]
+from isthmus_bridge.engines.ray.private_names import RAY
 
-OF_DEVICES: Final = frozenset({
-    "ASCEND_RT_VISIBLE_DEVICES", "CUDA_VISIBLE_DEVICES", "HABANA_VISIBLE_MODULES", "HIP_VISIBLE_DEVICES",
-    "NEURON_RT_VISIBLE_CORES", "ONEAPI_DEVICE_SELECTOR", "ROCR_VISIBLE_DEVICES", "TPU_VISIBLE_CHIPS",
+__all__ = ["literal", "of_client", "of_devices", "warning"]
+
+_BESIDE_THE_TABLE: Final = frozenset({
+    "HIP_VISIBLE_DEVICES", "ONEAPI_DEVICE_SELECTOR", "ROCR_VISIBLE_DEVICES", "TPU_VISIBLE_DEVICES",
 })  # fmt: skip
-"""Ray sets these to the devices that it assigns. In a `runtime_env`, they would override that."""
+"""Ray's table has one variable for each kind of device. These select AMD's, Intel's and Google's too."""
 _DOLLAR: Final = "$${ISTHMUS_NEVER_SET}"
 """Ray expands the variables in a value, and then drops the unknown ones. That leaves a plain `$` of this."""
+
+
+@functools.cache
+def of_devices() -> frozenset[str]:
+    """The variables that select the devices which Ray assigns. In a `runtime_env`, they would override it."""
+    names = set(_BESIDE_THE_TABLE)
+    for manager in RAY.accelerator_managers():
+        # AMD's manager raises if it dislikes this process's variables, and Apple's has no variable.
+        with contextlib.suppress(RuntimeError, ValueError):
+            if name := manager.get_visible_accelerator_ids_env_var():
+                names.add(name)
+    return frozenset(names)
 
 
 def literal(value: str) -> str:
@@ -42,4 +57,4 @@ def warning(env: dict[str, str]) -> str:
 
 
 def _is_inherited(name: str) -> bool:
-    return name not in OF_DEVICES and not name.startswith(("PYTHON", "RAY_"))
+    return name not in of_devices() and not name.startswith(("PYTHON", "RAY_"))

@@ -32,7 +32,7 @@ from typing import Any, Final
 from isthmus_bridge.drivers import current, limits, run_folder
 from isthmus_bridge.engines.ray.driver.startup import sitecustomize as startup
 from isthmus_bridge.engines.ray.private_names import RAY
-from isthmus_bridge.engines.ray.variables import OF_DEVICES, literal
+from isthmus_bridge.engines.ray.variables import literal, of_devices
 from isthmus_bridge.runtime import path_order
 
 __all__ = ["runtime_env"]
@@ -48,7 +48,7 @@ def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -
         for name, value in current.changed_variables().items()
         if name not in _OF_THE_DRIVER
     }
-    for name in sorted(variables.keys() & OF_DEVICES):
+    for name in sorted(variables.keys() & of_devices()):
         del variables[name]
         warnings.warn(
             f"{name} applies only to this driver. Tasks and actors see the devices that Ray assigns to them, "
