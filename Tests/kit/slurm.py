@@ -32,7 +32,8 @@ DefMemPerCPU=500
 SchedulerParameters=batch_sched_delay=0,sched_interval=1
 SlurmdParameters=config_overrides
 ReturnToService=2
-NodeName=localhost NodeAddr=127.0.0.1 CPUs=8 RealMemory=8000
+GresTypes=gpu,shard
+NodeName=localhost NodeAddr=127.0.0.1 CPUs=8 RealMemory=8000 Gres=gpu:1,shard:4
 PartitionName=main Nodes=localhost Default=YES
 """
 
@@ -54,6 +55,8 @@ def running_slurm(folder: Path) -> Iterator[tuple[str, ...]]:
     require("slurm", "root", "namespaces", "iproute2")
     (plugins,) = FILES.glob("lib/*/slurm-wlm")
     (folder / "slurm.conf").write_text(CONFIGURATION.format(plugins=plugins, folder=folder))
+    # Any device file can stand for a GPU.
+    (folder / "gres.conf").write_text("Name=gpu File=/dev/null\nName=shard Count=4\n")
     environment = ("env", f"SLURM_CONF={folder}/slurm.conf", f"LD_LIBRARY_PATH={plugins}")
     environment += (f"PATH={FILES}/bin:{os.environ['PATH']}",)
     # All daemons and jobs end with the first process of the namespace.

@@ -106,6 +106,8 @@ def test_a_failing_provider_is_named_to_the_program_and_in_an_alert(scaled, clus
         (["--gres=lscratch:10"], "gpu:1,lscratch:10"),
         (["--gres", "lscratch:10,nic:1", "--gres-flags=enforce-binding"], "gpu:1,lscratch:10,nic:1"),
         (["--gres=lscratch:10,gpu:a100:1"], "lscratch:10,gpu:a100:1"),
+        (["--gres=shard:2,lscratch:10"], "shard:2,lscratch:10"),
+        (["--gres=gres/mps:50"], "gres/mps:50"),
     ],
 )
 def test_sbatch_gets_one_list_of_generic_resources(scaled, cluster, options, expected):

@@ -46,3 +46,13 @@ def test_a_command_whose_job_is_cancelled_runs_again(scaled, cluster, slurm):
     eventually(mark.exists, "the command runs")
     subprocess.run([*slurm, "scancel", "--me"], check=True, timeout=60)
     assert future.result(90).stdout == b"a\nb\n"
+
+
+@pytest.mark.parametrize("scaled", ["slurm"], indirect=True)
+def test_a_pool_gets_a_part_of_a_gpu(scaled, cluster, slurm):
+    both = [*slurm, "sbatch", "--test-only", "--gres=gpu:1,shard:2", "--wrap=true"]
+    assert b"Invalid generic resource" in subprocess.run(both, capture_output=True, check=False).stderr
+    options = [*scaled.provider["sbatch_options"], "--gres=shard:2"]
+    scaled.start({"max": 1, "resources": {"gpu": 1}, "sbatch_options": options})
+    view = cluster.client().options(resources={"gpu": 1})
+    assert view.submit(command("printenv", "CUDA_VISIBLE_DEVICES")).result(90).stdout == b"0\n"
