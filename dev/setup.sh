@@ -41,8 +41,9 @@ runs_tasks() {
     "$1" -I - <<'PY'
 import os, sys, sysconfig
 get = sysconfig.get_config_var
-if sys.version_info < (3, 10) or sys.implementation.name != "cpython" or get("Py_GIL_DISABLED"):
-    sys.exit("CPython 3.10 or later is required, and not its free-threaded build. This is " + sys.version)
+is_supported = (3, 10) <= sys.version_info[:2] <= (3, 14)
+if not is_supported or sys.implementation.name != "cpython" or get("Py_GIL_DISABLED"):
+    sys.exit("CPython 3.10 to 3.14 is required, and not its free-threaded build. This is " + sys.version)
 names = [name for name in (get("INSTSONAME"), get("LDLIBRARY")) if name and ".so" in name]
 names.append("libpython%d.%d.so.1.0" % sys.version_info[:2])
 folders = [get("LIBDIR"), sys.base_prefix + "/lib", get("LIBPL"), "%s/%s" % (get("LIBDIR"), get("MULTIARCH"))]
@@ -60,7 +61,8 @@ has_venv() { [ -x .venv/bin/python ] && [ -e .venv/bin/pip ]; }
 lacks_system_python() {
     local path
     path=$(command -v "$python") || { [ -z "${PYTHON:-}" ]; return; }
-    [ "$path" -ef /usr/bin/python3 ] && "$path" -c 'import sys; sys.exit(sys.version_info < (3, 10))' &&
+    [ "$path" -ef /usr/bin/python3 ] &&
+        "$path" -c 'import sys; sys.exit(not (3, 10) <= sys.version_info[:2] <= (3, 14))' &&
         ! { runs_tasks "$path" && "$path" -c 'import ensurepip'; } 2>/dev/null
 }
 

@@ -26,6 +26,12 @@ class BinariesHook(BuildHookInterface):  # type: ignore[type-arg]
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Called by hatchling before it collects the files."""
+        # pip compares the version with the metadata only after the build, which takes minutes.
+        python = f"{sys.version_info[0]}.{sys.version_info[1]}"
+        if python not in self.metadata.core.python_constraint:
+            raise SystemExit(
+                f"\nPython {python} is not supported: install Isthmus in one from 3.10 to 3.14.\n"
+            )
         if version == "editable":
             self.link_the_build()
             return

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+import venv
 from pathlib import Path
 
 import pytest
@@ -53,3 +54,16 @@ def cloudpickle_of(release: str) -> str:
     folder = VENV / "cloudpickle" / release
     assert folder.is_dir(), f"{folder} is missing: run `make setup-tests`"
     return str(folder)
+
+
+def too_new_python(folder: Path) -> Path:
+    """This Python with its packages, which calls itself 3.15 once it has started."""
+    venv.create(folder / "too-new", symlinks=True)
+    (packages,) = folder.glob("too-new/lib/*/site-packages")
+    # `sysconfig` finds its files by the true version.
+    disguise = (
+        "import sys, sysconfig; sysconfig.get_config_vars(); sys.version_info = (3, 15, 0, 'final', 0); "
+        "sys.version = '3.15.0 ' + sys.version.partition(' ')[2]"
+    )
+    (packages / "version.pth").write_text("\n".join([*sys.path, disguise]))
+    return folder / "too-new/bin/python"

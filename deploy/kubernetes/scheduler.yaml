@@ -13,6 +13,8 @@ spec:
     - {name: dashboard, port: 7080}
 ---
 apiVersion: apps/v1
+# It ends the old pod before it starts a new one, which the lock of the state folder requires. A Deployment
+# does that only with `strategy: {type: Recreate}`.
 kind: StatefulSet
 metadata:
   name: isthmus-scheduler

@@ -130,7 +130,7 @@ def test_the_folder_passes_to_a_standalone_cluster_and_back(tmp_path):
     state = tmp_path / "orders"
     with isthmus.Client(state=state, slots=1) as client:
         there = client.enqueue(pow, 2, 5, delay=3600)
-        with pytest.raises(isthmus.ClusterError, match="in use by another program"):
+        with pytest.raises(isthmus.ClusterError, match=r"in use by another program.* the strategy Recreate"):
             isthmus.Client(state=state)
     with runtime_folder() as variables:
         command = [find_binary(), "up", "--slots", "1", "--python", sys.executable, "--state", state]

@@ -26,6 +26,12 @@ def test_the_manifests_fit_the_schema_of_kubernetes():
     assert [kubernetes_validate.validate(one, "1.35", strict=True) for one in documents] == ["1.35"] * 6
 
 
+def test_no_two_pods_run_on_one_state_folder():
+    (owner,) = (one for one in manifests("scheduler") if one["kind"] != "Service")
+    # Unlike a Deployment with its default strategy, it ends the old pod first.
+    assert (owner["kind"], owner["spec"]["replicas"]) == ("StatefulSet", 1)
+
+
 def option(arguments, name):
     return arguments[arguments.index(name) + 1]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import sys
@@ -50,7 +51,7 @@ def test_jobs_go_on_in_a_rebuilt_server_after_a_kill(start, program, tmp_path):
         jobs = [enqueue(server, HOLD, language) for language in ("python", "python", "python", "swift")]
         await_starts(tmp_path, 2)
         with start(STATE="orders") as second:
-            assert "is in use by another program" in second.line()
+            assert re.search("is in use by another program.* the strategy Recreate", second.line())
             assert second.status() == 1
     with start(rebuilt, STATE="orders") as server:
         # The server answers although the jobs that it has resumed want all slots.

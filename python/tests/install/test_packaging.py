@@ -193,6 +193,12 @@ def test_without_libzmq_the_build_names_its_package(repository: Path, tmp_path: 
     assert "apt-get install libzmq3-dev" in refusal(repository, CPATH=tmp_path)
 
 
+def test_a_python_that_is_too_new_is_refused_before_the_build(repository: Path) -> None:
+    own, file = f"3.{sys.version_info.minor}", repository / "pyproject.toml"
+    file.write_text(file.read_text().replace('">=3.10,<3.15"', f'"<{own}"'))
+    assert f"Python {own} is not supported" in refusal(repository)
+
+
 def test_a_failed_build_shows_its_messages(repository: Path) -> None:
     script(repository / "dev" / "build-products.sh", "echo the disk is full; exit 1")
     assert "the disk is full" in refusal(repository)

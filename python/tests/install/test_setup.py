@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from client_support import ROOT
+from kit.interpreters import too_new_python
 from kit.needs import VENV
 
 TOOLS = ("bash", "dirname", "env", "find", "git", "grep", "ln", "mkdir", "mktemp", "readlink", "rm", "sed")
@@ -177,6 +178,13 @@ def test_a_redis_on_the_path_is_used_unless_it_is_old(machine: Machine, version:
 def test_another_swift_is_refused(machine: Machine, answer: str, words: str) -> None:
     machine.program("swift", f"echo {answer}")
     assert words in machine.setup(status=1)
+
+
+def test_python_3_15_is_refused_by_name(machine: Machine) -> None:
+    assert "CPython 3.10 to 3.14 is required" in machine.setup(
+        python=too_new_python(machine.folder), status=1
+    )
+    assert not machine.venv.exists()
 
 
 def test_a_python_that_does_not_exist_is_named(machine: Machine) -> None:

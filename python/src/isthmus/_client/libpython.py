@@ -12,11 +12,15 @@ import sys
 import sysconfig
 from pathlib import Path
 
+from isthmus_bridge.executors.suitability import is_supported_version
+
 
 def link_into(directory: Path) -> None:
     """Link the library that the cluster would try first, unless a new `sys.executable` may differ."""
     folder, name, is_free_threaded = sysconfig.get_config_vars("LIBDIR", "INSTSONAME", "Py_GIL_DISABLED")
     if sys.implementation.name != "cpython" or is_free_threaded or not folder or ".so" not in (name or ""):
+        return
+    if not is_supported_version():
         return
     # Executors do not get these variables.
     if "PYTHONHOME" in os.environ or "PYTHONPLATLIBDIR" in os.environ:

@@ -27,6 +27,7 @@ class StateFolder:
             raise ClusterError(
                 f"the state folder {self.path} is in use by another program or client: end it first, or "
                 f"choose another folder. To share the jobs, connect both to `isthmus up --state {self.path}`"
+                ". On Kubernetes, give the Deployment one replica and the strategy Recreate"
             ) from None
         except OSError as error:
             raise ClusterError(f"cannot use the state folder {self.path}: {error.strerror}") from None

@@ -15,6 +15,7 @@ from typing import Final
 import cloudpickle
 
 from isthmus_bridge.base import installed
+from isthmus_bridge.executors.suitability import is_supported_version
 
 from ... import __version__
 from ..._services import checks
@@ -87,6 +88,9 @@ def _options(arguments: Sequence[str]) -> argparse.Namespace:
 
 
 def _examine(address: str, keys: str | None, seconds: float) -> Iterator[Finding]:
+    if not is_supported_version():
+        text = f"this machine has Python {sys.version_info[0]}.{sys.version_info[1]}, which is not supported"
+        yield Finding("problem", "versions", text, "install Isthmus in a Python from 3.10 to 3.14.")
     engine = yield from connect(address, keys, seconds)
     if engine is None:
         return
