@@ -62,7 +62,8 @@ def too_new_python(folder: Path) -> Path:
     (packages,) = folder.glob("too-new/lib/*/site-packages")
     # `sysconfig` finds its files by the true version.
     disguise = (
-        "import sys, sysconfig; sysconfig.get_config_vars(); sys.version_info = (3, 15, 0, 'final', 0); "
+        "import collections, sys, sysconfig; sysconfig.get_config_vars(); "
+        "sys.version_info = collections.namedtuple('version', 'major minor micro')(3, 15, 0); "
         "sys.version = '3.15.0 ' + sys.version.partition(' ')[2]"
     )
     (packages / "version.pth").write_text("\n".join([*sys.path, disguise]))
