@@ -37,12 +37,13 @@ NodeName=localhost NodeAddr=127.0.0.1 CPUs=8 RealMemory=8000 Gres=gpu:1,shard:4
 PartitionName=main Nodes=localhost Default=YES
 """
 
-# Slurm resolves no IPv4 address while 127.0.0.1 is the only one.
+# Slurm resolves no IPv4 address while 127.0.0.1 is the only one. The daemons read generic resources only
+# under their own names, to which Debian adds a suffix.
 DAEMONS = """
 ip link set lo up && ip address add 127.0.0.2/8 dev lo && hostname localhost || exit
-"$0"/slurmctld* -D &
+(exec -a slurmctld "$0"/slurmctld* -D) &
 until sinfo; do sleep 0.1; done
-"$0"/slurmd* -D -d "$0"/slurmstepd* &
+(exec -a slurmd "$0"/slurmd* -D -d "$0"/slurmstepd*) &
 echo started
 wait
 """
@@ -61,7 +62,7 @@ def running_slurm(folder: Path) -> Iterator[tuple[str, ...]]:
     environment += (f"PATH={FILES}/bin:{os.environ['PATH']}",)
     # All daemons and jobs end with the first process of the namespace.
     apart = ("unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child")
-    command, log = [*environment, *apart, "sh", "-c", DAEMONS, str(FILES / "sbin")], folder / "log"
+    command, log = [*environment, *apart, "bash", "-c", DAEMONS, str(FILES / "sbin")], folder / "log"
     with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as holder:
         try:
             eventually(lambda: "started" in log.read_text().splitlines(), "Slurm starts")
