@@ -1,7 +1,7 @@
 # The commands for working with this repository. `make` without arguments lists them.
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-tests demo build quick check test test-full test-long docs docc fuzz simulate soak mutants \
-	bench test-samples test-oldest test-release test-celery setup-bench wheel client-wheel proto clean
+	bench test-samples test-oldest test-celery setup-bench wheel client-wheel proto clean
 # Swift uses all cores by itself, and tests with real clocks should not compete with a build.
 .NOTPARALLEL:
 
@@ -54,14 +54,10 @@ test-oldest: setup-tests ## test each integration on the oldest versions of its 
 	@dev/build-products.sh --programs
 	@.venv/bin/python dev/oldest.py $(ONLY)
 
-test-release: setup-tests ## build the newest release, and mix its clients and workers with today's (RELEASE=COMMIT)
-	@dev/build-products.sh --programs
-	@dev/release.sh
-
 test-celery: setup-tests build ## run Celery's own integration tests on Isthmus
 	@.venv/bin/python dev/celery_suite/run.py
 
-test-long: test-samples test-oldest test-release test-celery fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (many hours)
+test-long: test-samples test-oldest test-celery fuzz soak mutants simulate ## also the four campaigns below, and all of Dask's tests (many hours)
 	@LONG=1 ISTHMUS_POOL_SEEDS=100 dev/test.sh full
 	@ISTHMUS_ALL_DASK_TESTS=1 .venv/bin/python -m pytest -q --timeout 0 -m "long or not long" python/tests/engines/dask/test_dask.py
 	@ISTHMUS_EDIT_SEEDS=60 .venv/bin/python -m pytest -q -m "long or not long" python/tests/client/test_cached_tasks_random_edits.py

@@ -1,156 +1,93 @@
-"""The Python names that a release stores, or sends to peers that may be of another release.
+"""The Python names that stored pickles and definitions can contain, in `stored/pickled-names.txt`.
 
-A pickle can also name every exception, and everything public by the module that defines it.
-python_surface.py finds those itself.
+A row is `module:name`, with the parameters if a stored call depends on them. Running this script adds the
+rows of the installed release; see README.md.
 """
 
-#: What reducers emit, what the clients submit, and the classes in the arguments and values of these tasks.
-#: The keys of cached results contain the same names, so for them an import in the old module is not enough.
-PICKLED = {
-    "isthmus._actors.handle": "Actor.method restored",
-    "isthmus._cache.cache": "_resumed",
-    "isthmus._hyperlink": "Hyperlink",
-    "isthmus._netcdf": "FileLock restored",
-    "isthmus._redis_broker.queues": "RedisQueue",
-    "isthmus._redis_broker.topics": "RedisTopic",
-    "isthmus._requirements": "_Json",
-    "isthmus._services.counters": "Counter Event",
-    "isthmus._services.enqueued": "Job",
-    "isthmus._services.enqueuing": "Rate",
-    "isthmus._services.locks": "Lock",
-    "isthmus._services.queues": "Queue",
-    "isthmus._services.schedules": "Schedule",
-    "isthmus._services.topics": "Topic",
-    "isthmus._streams.producer": "produce",
-    "isthmus._task": "_with_options",
-    "isthmus.celery._control": "Control",
-    "isthmus.celery._entry": "inspect probe recover release run tick",
-    "isthmus.celery._marks": "forget",
-    "isthmus.graph._data": "Csr GraphData",
-    "isthmus.graph._files.assembly": "assemble",
-    "isthmus.graph._files.columns": "Columns Wanted",
-    "isthmus.graph._files.layout": "Layout Options",
-    "isthmus.graph._files.node_files": "nodes_in",
-    "isthmus.graph._files.node_frames": "GivenNodes",
-    "isthmus.graph._files.nodes": "NodeTable",
-    "isthmus.graph._files.numbering": "Edges Rows",
-    "isthmus.graph._files.pieces": "Piece pieces_of places_of read_piece strays_in",
-    "isthmus.graph._files.plans": "Plan first_ends further_nodes layouts_of plan_of planned",
-    "isthmus.graph._files.reading": "of_parts of_small_file",
-    "isthmus.graph._files.sources": "File examine",
-    "isthmus.graph._files.strays": "Stray",
-    "isthmus.graph._hypergraphs.data": "Details HypergraphData Mentions assemble dual",
-    "isthmus.graph._hypergraphs.files": "read_hif read_table",
-    "isthmus.graph._hypergraphs.hif": "attributes parse written",
-    "isthmus.graph._hypergraphs.tables": "Roles table_of",
-    "isthmus.graph._hypergraphs.work": "Facts components counts facts ids incidence_graph joined line_graph "
-    "line_rows notes ranges",
-    "isthmus.graph._ids": "Ids",
-    "isthmus.graph._kernels.building": "subgraph",
-    "isthmus.graph._kernels.centrality": "DistanceSums Ranks",
-    "isthmus.graph._kernels.cohesion": "clustering core_numbers possible_triangles triangles",
-    "isthmus.graph._kernels.communities": "label_propagation leiden louvain modularity synchronous_labels",
-    "isthmus.graph._kernels.layout": "layout",
-    "isthmus.graph._kernels.paths": "bfs strong_components weak_components",
-    "isthmus.graph._networkx.converted": "Converted",
-    "isthmus.graph._networkx.edges": "Edges",
-    "isthmus.graph._nodes": "apply",
-    "isthmus.graph._notes": "Note",
-    "isthmus.graph._streamed.steps": "Block Census Facts Sample Stripe add_joins add_leaving arriving census "
-    "component_numbers doubts facts joined received renumbered sample selected stripe",
-    "isthmus.graph._summary": "summarise",
-    "isthmus.graph._tasks.progress": "reported",
-    "isthmus.graph._tasks.work": "Facts assemble betweenness closeness components degrees distances edges "
-    "facts ids neighbourhood noticed on_view pagerank path triangles undirected weight_range",
-    "isthmus.ml._batches": "BatchModel",
-    "isthmus.ml._gangs.member": "GangMember",
-    "isthmus.ml._gangs.network": "Site",
-    "isthmus.ml._gangs.rank": "Place",
-    "isthmus.ml._joblib.arguments": "_bound",
-    "isthmus.ml._joblib.backend": "IsthmusBackend",
-    "isthmus.ml._joblib.batch": "run_batch run_prepared_batch",
-    "isthmus.ml._optuna.remote": "Line RemoteStudy RemoteTrial run_trial",
-    "isthmus.ml._pipelines.placing": "folder_stamp moved_folder",
-    "isthmus.ml._pipelines.records": "Record StepRecord",
-    "isthmus.ml._pipelines.sending": "Parcel with_copies",
-    "isthmus.ml._pipelines.stamps": "Files Files.states files_in paths_in",
-    "isthmus.ml._pipelines.table": "Table",
-    "isthmus.ml._pipelines.tasks": "Unkeyed kept stamped ticket with_files",
-    "isthmus.options": "ActorRole TaskOptions",
-    "isthmus.viz._edges": "extent_of lines",
-    "isthmus.viz._grids": "count",
-    "isthmus.viz._layers": "Bounds Extent Part Sizes Style",
-    "isthmus.viz._node_values": "Nodes",
-    "isthmus.viz._parquet": "RowGroups RowGroups.table pieces_of",
-    "isthmus.viz._pieces": "Columns Piece Survey survey",
-    "isthmus.viz._shading": "Scale shade",
-    "isthmus.viz._tables": "Coded",
-    "isthmus.viz._tiles.chunks": "Chunk Summary merge sort summarize",
-    "isthmus.viz._tiles.marks": "largest nearest united within",
-    "isthmus.viz._tiles.painting": "count fit paint",
-    "isthmus.viz._tiles.search": "find listed",
-    "isthmus.viz._tiles.world": "Axis Tile World",
-    "isthmus.viz._times": "Time",
-    "isthmus_bridge.arrays": "spread tensor_of",
-    "isthmus_bridge.authkey": "use",
-    "isthmus_bridge.by_value": "_cached _property _reference _set_state",
-    "isthmus_bridge.cached.at_url": "AtUrl clear",
-    "isthmus_bridge.cached.directory": "clear",
-    "isthmus_bridge.cached_calls": "CachedFunction Plan cached",
-    "isthmus_bridge.cached_plans": "Plan",
-    "isthmus_bridge.calls": "convert put",
-    "isthmus_bridge.chunks": "run_chunk",
-    "isthmus_bridge.classes": "_fill _fill_new _make _make_by_metaclass _make_enum",
-    "isthmus_bridge.dependencies": "dependency",
-    "isthmus_bridge.errors": "Failure",
-    "isthmus_bridge.files.listing": "Found digests look",
-    "isthmus_bridge.files.stores": "write",
-    "isthmus_bridge.graphs": "Call Listing container evaluate identity run_node taken value_of",
-    "isthmus_bridge.hints": "build",
-    "isthmus_bridge.instruments": "find",
-    "isthmus_bridge.lazy_annotations": "Annotate",
-    "isthmus_bridge.mapped": "frozen remapped",
-    "isthmus_bridge.namespaces": "make_function set_state",
-    "isthmus_bridge.neutral_arrays": "NeutralArray",
-    "isthmus_bridge.drivers.program": "Exchange Program",
-    "isthmus_bridge.drivers.written": "of_task",
-    "isthmus_bridge.per_process": "_lock _reentrant_lock _variable",
-    "isthmus_bridge.rebuilding": "rebuild",
-    "isthmus_bridge.reducers": "_new_cache",
-    "isthmus_bridge.references": "handle_in_ray value",
-    "isthmus_bridge.runtime.dask_settings": "run_node",
-    "isthmus_bridge.runtime.dask_writes": "call store",
-    "isthmus_bridge.shuffle": "Store _SortedFrame merge pick run_fused split write",
-    "isthmus_bridge.sources": "load",
-    "isthmus_bridge.tied.celery_calls": "Message run_bare",
-    "isthmus_bridge.tied.dask_graphs": "compute",
-    "isthmus_bridge.tied.dask_p2p": "run",
-    "isthmus_bridge.tied.ray_calls": "Body call_method",
-    "isthmus_bridge.typing_forms": "_alias _generic_alias _new_type _parameter _set_alias",
-    "isthmus_bridge.values.neutral_tags": "StructKey",
-}
+from __future__ import annotations
 
-#: What Swift programs, generated bindings and the entry points of the package name in a text.
-NAMED_BY_TEXT = {
-    "isthmus._doctor.command": "main",
-    "isthmus._hosting.__main__": "",
-    "isthmus._run.command": "main",
-    "isthmus._streams.producer": "produce_defined",
-    "isthmus.backend_worker": "",
-    "isthmus.graph.__main__": "",
-    "isthmus.graph._command.main": "main",
-    "isthmus.graph._networkx.backend": "",
-    "isthmus.swift_bindings": "ActorBase._call_of ActorBase._start_map ActorBase._stream_of "
-    "FunctionsBase._actor_of FunctionsBase._call_of FunctionsBase._start_map FunctionsBase._stream_of "
-    "MapBase._map_of",
-    "isthmus_bridge.actors": "call",
-    "isthmus_bridge.bindings.__main__": "main",
-    "isthmus_bridge.bindings.runtime": "caller compare fits flatten make",
-    "isthmus_bridge.calls": "convert put",
-    "isthmus_bridge.drivers.written": "contents",
-    "isthmus_bridge.objects.entry": "PythonInterpreter call copy_of_handle request",
-    "isthmus_bridge.otel": "configure",
-    "isthmus_bridge.shipping.sessions": "set_up",
-    "isthmus_bridge.values.stored_arguments": "describe read",
-    "isthmus_networkx": "backend_info",
-}
+import importlib
+import inspect
+import pkgutil
+from collections.abc import Iterator
+from inspect import Parameter
+
+from python_surface import LIBRARIES, PUBLIC, exported, is_ours, parameters_of, resolved, signature_of
+from stored_kit import STORED
+
+ROWS = STORED / "pickled-names.txt"
+POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+NAMED = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
+VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+
+
+def problem(row: str) -> str | None:
+    """Why a pickle that relies on the row fails with the installed package, or None."""
+    name, bracket, parameters = row.partition("(")
+    try:
+        value = resolved(name)
+    except (ImportError, AttributeError) as error:
+        return str(error)
+    if not bracket:
+        return None
+    if not callable(value):
+        return "it cannot be called"
+    return incompatibility(parsed(parameters[:-1]), signature_of(value))
+
+
+def parsed(parameters: str) -> inspect.Signature:
+    return inspect.signature(eval(f"lambda {parameters}: None"))
+
+
+def incompatibility(before: inspect.Signature, now: inspect.Signature) -> str | None:
+    """A call that the first signature accepts, and the second refuses or understands differently."""
+    kinds = {each.kind for each in now.parameters.values()}
+    positional = [each.name for each in now.parameters.values() if each.kind in POSITIONAL]
+    named = {each.name for each in now.parameters.values() if each.kind in NAMED}
+    given = set()
+    for place, old in enumerate(before.parameters.values()):
+        name = old.name
+        if old.kind in VARIADIC:
+            if old.kind not in kinds:
+                return f"`{old}` is gone"
+            continue
+        if old.kind in NAMED and name not in named:
+            return f"the argument `{name}` is gone"
+        if old.kind is Parameter.POSITIONAL_OR_KEYWORD and positional[place : place + 1] != [name]:
+            return f"the argument `{name}` has moved"
+        if old.kind is Parameter.POSITIONAL_ONLY:
+            if place < len(positional):
+                name = positional[place]
+            elif Parameter.VAR_POSITIONAL not in kinds:
+                return f"the argument `{name}` is gone"
+        if old.default is Parameter.empty:
+            given.add(name)
+    for new in now.parameters.values():
+        if new.kind not in VARIADIC and new.default is Parameter.empty and new.name not in given:
+            return f"the argument `{new.name}` has become necessary"
+    return None
+
+
+def rows_of_today(earlier: list[str]) -> Iterator[str]:
+    """The earlier names as they are pickled now, everything public, and every exception."""
+    for row in earlier:
+        name, bracket, _ = row.partition("(")
+        if is_ours(value := resolved(name)):
+            yield f"{value.__module__}:{value.__qualname__}{parameters_of(value) if bracket else ''}"
+    values = [value for _, value in exported({name: PUBLIC[name] for name in ("isthmus", *LIBRARIES)})]
+    for package in ("isthmus", "isthmus_bridge"):
+        for found in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}."):
+            try:
+                members = vars(importlib.import_module(found.name)).values()
+            except ModuleNotFoundError as error:
+                # Some modules run only inside an executor.
+                if error.name != "_isthmus":
+                    raise
+                continue
+            values += [each for each in members if inspect.isclass(each) and issubclass(each, BaseException)]
+    yield from (f"{value.__module__}:{value.__qualname__}" for value in values if is_ours(value))
+
+
+if __name__ == "__main__":
+    rows = ROWS.read_text().splitlines()
+    ROWS.write_text("".join(f"{row}\n" for row in sorted({*rows, *rows_of_today(rows)})))

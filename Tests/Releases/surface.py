@@ -1,7 +1,4 @@
-"""What a release offers to programs, as lines of text that begin with their kind.
-
-`python Tests/Releases/surface.py CHECKOUT > Tests/Releases/surfaces/COMMIT.txt` records it; see README.md.
-"""
+"""What the product offers to programs, as lines of text that begin with their kind; see test_surface.py."""
 
 from __future__ import annotations
 
@@ -29,23 +26,16 @@ sys.path.insert(0, str(ROOT / "dev" / "parity"))
 import public_names
 
 
-def module_folder(checkout: Path, name: str) -> Path:
-    """Up to 7a726401, Swift modules are not in groups."""
-    flat = checkout / "Sources" / name
-    (folder,) = [flat] if flat.is_dir() else checkout.glob(f"Sources/*/{name}")
-    return folder
-
-
-def swift(checkout: Path) -> Iterator[str]:
-    yield from public_names.swift_declarations(module_folder(checkout, "Isthmus"))
+def swift() -> Iterator[str]:
+    yield from public_names.swift_declarations(ROOT / "Sources/Libraries/Isthmus")
     for module in ("IsthmusEmbedded", "IsthmusGraph", "IsthmusLifecycle", "IsthmusRedis", "IsthmusTracing"):
-        for name in public_names.swift_declarations(module_folder(checkout, module)):
+        for name in public_names.swift_declarations(ROOT / "Sources/Libraries" / module):
             yield f"{module}:{name}"
 
 
-def metrics(checkout: Path) -> Iterator[str]:
+def metrics() -> Iterator[str]:
     """Their kinds and labels. The catalog is read, because a cluster shows only those that have a value."""
-    (catalog,) = checkout.glob("Sources/**/MetricCatalog.swift")
+    (catalog,) = ROOT.glob("Sources/**/MetricCatalog.swift")
     entry = r'entry\(\s*\.(\w+),\s*"(\w+)",\s*"[^"]*"([^)]*)\)'
     for kind, name, rest in re.findall(entry, catalog.read_text()):
         labels, _, suffix = (re.findall(r'"(\w+)"', part) for part in rest.partition("suffix:"))
@@ -54,7 +44,7 @@ def metrics(checkout: Path) -> Iterator[str]:
         yield from (f"isthmus_{name}{{{label}}}" for label in labels)
 
 
-def http(_: Path) -> Iterator[str]:
+def http() -> Iterator[str]:
     """The routes of the dashboard, without the files of its page."""
     with temporary_cluster() as cluster:
         dashboard = Dashboard.start(cluster)
@@ -66,14 +56,14 @@ def http(_: Path) -> Iterator[str]:
         yield from (f"POST /api/{name}" for name in index["actions"])
 
 
-def environment(checkout: Path) -> Iterator[str]:
+def environment() -> Iterator[str]:
     for pattern in ("Sources/**/*.swift", "python/src/**/*.py", "bridge/src/**/*.py"):
-        for path in checkout.glob(pattern):
+        for path in ROOT.glob(pattern):
             yield from re.findall(r'"(ISTHMUS_[A-Z_]+)"', path.read_text())
 
 
-def grpc(checkout: Path) -> Iterator[str]:
-    folder = module_folder(checkout, "ControlAPI") / "Protos"
+def grpc() -> Iterator[str]:
+    folder = ROOT / "Sources/Operations/ControlAPI/Protos"
     with tempfile.NamedTemporaryFile() as file:
         protoc = [
             sys.executable,
@@ -106,14 +96,12 @@ def _proto_types(scope: str, messages: Any, enums: Any) -> Iterator[str]:
             yield f"{name}.{field.name} = {field.number} {repeated}{kind}"
 
 
-def commands(_: Path) -> Iterator[str]:
+def commands() -> Iterator[str]:
     """Verbs, their flags and the values of these. What may be left out stands in brackets."""
     for verb in _described(BINARY)["subcommands"]:
         name = verb["commandName"]
         simulator = BINARY.with_name("isthmus-simulator")
-        yield from _command(
-            f"isthmus {name}", _described(simulator) if name == "simulate" and simulator.exists() else verb
-        )
+        yield from _command(f"isthmus {name}", _described(simulator) if name == "simulate" else verb)
     yield from _command("isthmus", _described(BINARY) | {"subcommands": []})
     for module in ("isthmus.backend_worker", "isthmus.graph"):
         usage = _output(sys.executable, "-m", module, "--help")
@@ -146,7 +134,7 @@ def _command(title: str, command: dict[str, Any]) -> Iterator[str]:
         yield from _command(f"{title} {verb['commandName']}", verb)
 
 
-def json_fields(_: Path) -> Iterator[str]:
+def json_fields() -> Iterator[str]:
     """The fields that each verb prints for a cluster in which no list of objects is empty."""
     for answers in (_answers, _answers_of_services, _answers_of_jobs, _answers_of_operations):
         with temporary_cluster() as cluster:
@@ -258,8 +246,8 @@ def _fields(path: str, value: Any) -> Iterator[str]:
             yield from _fields(f"{path}.{name}", each)
 
 
-#: The kinds whose lines a later release must have too. Those of Python are checked one by one.
-KINDS: dict[str, Callable[[Path], Iterator[str]]] = {
+KINDS: dict[str, Callable[[], Iterator[str]]] = {
+    "python": python_surface.public_entries,
     "swift": swift,
     "command": commands,
     "json": json_fields,
@@ -270,13 +258,5 @@ KINDS: dict[str, Callable[[Path], Iterator[str]]] = {
 }
 
 
-def main(checkout: Path) -> None:
-    if not all(Path(path).resolve().is_relative_to(checkout) for path in (isthmus.__file__, BINARY)):
-        sys.exit(f"Set PYTHONPATH and ISTHMUS_BINARY to the package and the executable in {checkout}.")
-    entries = {"python": python_surface.public_entries(), "pickle": python_surface.pickled_entries()}
-    for kind, found in (entries | {kind: read(checkout) for kind, read in KINDS.items()}).items():
-        print(*(f"{kind} {entry}" for entry in sorted(set(found))), sep="\n")
-
-
-if __name__ == "__main__":
-    main(Path(sys.argv[1]).resolve())
+def lines() -> list[str]:
+    return [f"{kind} {entry}" for kind, read in KINDS.items() for entry in sorted(set(read()))]

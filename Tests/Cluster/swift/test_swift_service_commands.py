@@ -9,17 +9,13 @@ import socket
 import stat
 import subprocess
 import sys
-import threading
 from pathlib import Path
 
 import pytest
-from kit.cluster import DEADLINE_SECONDS, RELEASE, ROOT, eventually
+from kit.cluster import DEADLINE_SECONDS, RELEASE, eventually
 from kit.servers import Server, deploy, machine, runtime_folder
 
 pytestmark = pytest.mark.xdist_group("service")
-
-#: Requests of the command in format 1, each with the response of a cluster.
-STORED = ROOT / "Tests/Releases/stored/plain-control-1.json"
 
 
 @pytest.fixture(scope="module")
@@ -136,38 +132,3 @@ def test_the_socket_is_private_and_outlives_wrong_requests(server, variables):
         later = {"header": {"format": 2, "release": "9.0"}, "body": {"status": {}}}
         assert "message of Isthmus 9.0: use the command of the release" in str(exchange(path, later)["error"])
     assert server.ask("count") == "ok 1"
-
-
-def test_the_cluster_answers_stored_requests(server, variables):
-    (path,) = sockets(variables)
-    for one in json.loads(STORED.read_text()):
-        response = exchange(path, one["request"])
-        # The stored ids are those of another cluster's tasks.
-        assert "body" in response or "unknownTask" in response["error"]
-
-
-def test_the_command_reads_stored_responses(run, variables):
-    responses = {
-        next(iter(one["request"]["body"])): one["response"] for one in json.loads(STORED.read_text())
-    }
-    path = f"{variables['XDG_RUNTIME_DIR']}/plain.sock"
-
-    def serve():
-        while True:
-            try:
-                connection, _ = listener.accept()
-            except OSError:
-                return
-            with connection, connection.makefile() as lines:
-                if line := lines.readline():
-                    response = responses[next(iter(json.loads(line)["body"]))]
-                    connection.sendall(json.dumps(response).encode() + b"\n")
-
-    with socket.create_server(path, family=socket.AF_UNIX) as listener:
-        threading.Thread(target=serve, daemon=True).start()
-        assert run("status", "--json", "--control", path)["slots"] == 2
-        for words in (["tasks"], ["actors"], ["explain", "1-1"]):
-            assert "count" in run(*words, "--control", path)
-        assert "connected" in run("nodes", "--control", path)
-        assert "brewing" in run("output", "1-1", "--control", path)
-        listener.shutdown(socket.SHUT_RDWR)
