@@ -11,7 +11,6 @@ from importlib import import_module
 from typing import Any, Final
 
 from isthmus_bridge.base.exceptions import IsthmusError
-from isthmus_bridge.base.released_names import keep_released_names
 
 __all__ = ["CLOUDPICKLE", "Adapter", "Unsupported"]
 
@@ -93,6 +92,3 @@ CLOUDPICKLE: Final = Adapter(
     function_reduce="cloudpickle:Pickler._function_reduce",
     dynamic_function_reduce="cloudpickle:Pickler._dynamic_function_reduce",
 )
-
-
-keep_released_names(__name__)

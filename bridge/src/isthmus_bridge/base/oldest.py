@@ -9,7 +9,6 @@ from typing import Final
 
 from isthmus_bridge.base import advice
 from isthmus_bridge.base.exceptions import IsthmusError
-from isthmus_bridge.base.released_names import keep_released_names
 
 __all__ = ["OLDEST", "TooOld", "numbers", "require", "version_of"]
 
@@ -81,6 +80,3 @@ def _installed(library: str) -> str:
         return metadata.version(library) or ""
     except metadata.PackageNotFoundError:
         return ""
-
-
-keep_released_names(__name__)

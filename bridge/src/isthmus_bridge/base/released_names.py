@@ -1,17 +1,14 @@
-"""Keeps the names that releases gave to modules of both packages, wherever these modules are today.
-
-Stored pickles, the keys of cached results, Swift programs and peers of other releases all name modules. So
-such a name still imports, and what its module defines is still pickled under it.
-"""
+"""The former names of modules of both packages, which stored pickles, definitions and hashes contain."""
 
 from __future__ import annotations
 
 import sys
+from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec
-from types import CodeType, FunctionType, ModuleType
+from types import ModuleType
 
-__all__ = ["MOVED", "install", "keep_released_names"]
+__all__ = ["MOVED", "install", "released_name"]
 
 MOVED = {
     "isthmus._backend_worker.clients": "isthmus._engines.backend_worker.clients",
@@ -25,10 +22,6 @@ MOVED = {
     "isthmus._completion": "isthmus._tasks.completion",
     "isthmus._completion_async": "isthmus._tasks.completion_async",
     "isthmus._current_client": "isthmus._client.current_client",
-    "isthmus._doctor.command": "isthmus._commands.doctor.command",
-    "isthmus._hosting": "isthmus._engines.hosting",
-    "isthmus._hosting.__main__": "isthmus._engines.hosting.__main__",
-    "isthmus._hosting.pool": "isthmus._engines.hosting.pool",
     "isthmus._hyperlink": "isthmus._base.hyperlink",
     "isthmus._link.output": "isthmus._session.link.output",
     "isthmus._memory": "isthmus._tasks.memory",
@@ -41,7 +34,6 @@ MOVED = {
     "isthmus._redis_broker.queues": "isthmus._services.redis_broker.queues",
     "isthmus._redis_broker.topics": "isthmus._services.redis_broker.topics",
     "isthmus._requirements": "isthmus._values.requirements",
-    "isthmus._run.command": "isthmus._commands.run.command",
     "isthmus._running_task": "isthmus._tasks.running_task",
     "isthmus._streams.producer": "isthmus._services.streams.producer",
     "isthmus._streams.stream": "isthmus._services.streams.stream",
@@ -53,7 +45,6 @@ MOVED = {
     "isthmus_bridge.arrays": "isthmus_bridge.pickles.arrays",
     "isthmus_bridge.authkey": "isthmus_bridge.runtime.authkey",
     "isthmus_bridge.backends.celery_registered": "isthmus_bridge.engines.celery.registered",
-    "isthmus_bridge.backends.celery_task": "isthmus_bridge.engines.celery.task",
     "isthmus_bridge.by_value": "isthmus_bridge.pickles.by_value",
     "isthmus_bridge.cached.at_url": "isthmus_bridge.tasks.cached.at_url",
     "isthmus_bridge.cached.directory": "isthmus_bridge.tasks.cached.directory",
@@ -69,7 +60,6 @@ MOVED = {
     "isthmus_bridge.endings": "isthmus_bridge.tasks.endings",
     "isthmus_bridge.engine_calls": "isthmus_bridge.runtime.engine_calls",
     "isthmus_bridge.errors": "isthmus_bridge.tasks.errors",
-    "isthmus_bridge.executor": "isthmus_bridge.executors.main_loop",
     "isthmus_bridge.files.listing": "isthmus_bridge.runtime.files.listing",
     "isthmus_bridge.files.reading": "isthmus_bridge.runtime.files.reading",
     "isthmus_bridge.files.stores": "isthmus_bridge.runtime.files.stores",
@@ -103,71 +93,38 @@ MOVED = {
     "isthmus_bridge.tied.ray_calls": "isthmus_bridge.engines.ray.calls",
     "isthmus_bridge.typing_forms": "isthmus_bridge.pickles.typing_forms",
 }
-"""Each released name, with the name of its module today. A row is never removed."""
-
-_FORMER_FOLDERS = frozenset(
-    {
-        *("isthmus._backend_worker", "isthmus._cache", "isthmus._code", "isthmus._doctor", "isthmus._link"),
-        *("isthmus._pickling", "isthmus._redis_broker", "isthmus._run", "isthmus._streams"),
-        *("isthmus_bridge.cached", "isthmus_bridge.debugging", "isthmus_bridge.files"),
-        *("isthmus_bridge.objects", "isthmus_bridge.shipping", "isthmus_bridge.tied"),
-    }
-)
-"""Python imports the package of a module first, so these exist as empty packages."""
+"""Each former name, with the name of its module today."""
 
 _RELEASED = {today: released for released, today in MOVED.items()}
 
 
+def released_name(module: str, qualified_name: str = "") -> str:
+    """The name that stored data has for a module, or for the module of this function or class of it.
+
+    A hash that is stored takes `__module__` through this function, so that a move does not change the hash.
+    Local functions and classes were never stored under a former name.
+    """
+    return module if "<" in qualified_name else _RELEASED.get(module, module)
+
+
 class _Finder:
-    """Gives the one module of today for a released name, so that no module is loaded twice."""
+    """Supplies a module of a former name, which looks its attributes up in the module of today."""
 
     def find_spec(self, name: str, *_: object, **__: object) -> ModuleSpec | None:
-        if name in MOVED:
-            # Only `python -m` asks whether it is a package before it is loaded.
-            return ModuleSpec(name, self, is_package=f"{name}.__main__" in MOVED)  # type: ignore[arg-type]
-        return ModuleSpec(name, None, is_package=True) if name in _FORMER_FOLDERS else None
+        # Python first imports the package of a module, which may be gone too.
+        is_former_package = "." in name and any(former.startswith(f"{name}.") for former in MOVED)
+        if name in MOVED or is_former_package:
+            return ModuleSpec(name, self, is_package=is_former_package)  # type: ignore[arg-type]
+        return None
 
-    def create_module(self, spec: ModuleSpec) -> ModuleType:
-        module = import_module(MOVED[spec.name])
-        spec.loader_state = module.__spec__
-        return module
+    def create_module(self, _spec: ModuleSpec) -> None:
+        """Python makes an ordinary module."""
 
     def exec_module(self, module: ModuleType) -> None:
-        # The import system has replaced the spec, by which the module resolves its relative imports.
-        if module.__spec__ is not None and module.__spec__.name in MOVED:
-            module.__spec__ = module.__spec__.loader_state
-
-    def get_code(self, name: str) -> CodeType:
-        """What `python -m` runs."""
-        program = f"import runpy; runpy.run_module({MOVED[name]!r}, run_name='__main__', alter_sys=True)"
-        return compile(program, f"<{name}>", "exec")
+        if module.__name__ in MOVED:
+            vars(module)["__getattr__"] = partial(getattr, import_module(MOVED[module.__name__]))
 
 
 def install() -> None:
-    """Make the released names importable.
-
-    The finder comes first, because the usual one would load a file of a moved package under both names.
-    """
-    sys.meta_path.insert(0, _Finder())
-
-
-def keep_released_names(name: str) -> None:
-    """Let pickles name the functions and classes of this module as the releases did. Call it at its end."""
-    module, released = sys.modules[name], _RELEASED[name]
-    # cloudpickle sends by value whatever names a module that has not been imported.
-    sys.modules[released] = module
-    _rename(module, name, released)
-
-
-def _rename(owner: object, name: str, released: str) -> None:
-    for member in list(vars(owner).values()):
-        value = member.__func__ if type(member) in (staticmethod, classmethod) else member
-        if type(value) is FunctionType and value.__module__ == name:
-            value.__module__ = released
-        elif issubclass(type(value), type) and value.__module__ == name:
-            # Python 3.13 drops this number, with which `inspect` finds the source, when the module is set.
-            line = vars(value).get("__firstlineno__")
-            value.__module__ = released
-            if line is not None:
-                value.__firstlineno__ = line
-            _rename(value, name, released)
+    """Make the former names importable. The finder comes last, so an import that succeeds never asks it."""
+    sys.meta_path.append(_Finder())

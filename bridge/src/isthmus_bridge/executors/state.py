@@ -25,7 +25,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 import _isthmus
 from isthmus_bridge.base.limits import RECURSION_MAX
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.executors import import_changes
 from isthmus_bridge.executors.builtin_names import BuiltinNames, watch
 from isthmus_bridge.runtime import authkey, finalization
@@ -485,6 +484,3 @@ def _limit_recursion() -> None:
 
     setrecursionlimit.__doc__ = plain.__doc__
     sys.setrecursionlimit = setrecursionlimit
-
-
-keep_released_names(__name__)

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.base.limits import INLINE_BYTES_MAX
 from isthmus_bridge.base.payload_limit import PAYLOAD_BYTES_MAX
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import mapped, strided
 
 if TYPE_CHECKING:
@@ -191,6 +190,3 @@ def tensor_of(data: Any, dtype: Any, shape: tuple[int, ...], axes: list[int], re
     """Create a tensor that uses the memory of `data`, an array of bytes."""
     tensor = importlib.import_module("torch").from_numpy(data).view(dtype).view(shape).permute(axes)
     return tensor.detach().requires_grad_(requires_grad)
-
-
-keep_released_names(__name__)

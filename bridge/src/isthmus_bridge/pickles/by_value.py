@@ -35,7 +35,6 @@ from collections import OrderedDict
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import (
     caches,
     classes,
@@ -47,7 +46,7 @@ from isthmus_bridge.pickles import (
     reducers,
 )
 
-# Pickles name the private ones in this module.
+# Stored pickles name the private ones in this module.
 from isthmus_bridge.pickles.reducers import (  # noqa: F401
     _property,
     _reference,
@@ -75,7 +74,7 @@ class Pickler(reducers.Pickler):
     def _reduced_cache(self, wrapper: Any) -> tuple[Any, ...]:
         parameters: Any = wrapper.cache_parameters()
         if self.is_owner:
-            # As an attribute, because executors of earlier releases pass each item on to `lru_cache`.
+            # Stored pickles have the stamp as an attribute, or have none.
             parameters = OrderedDict(parameters)
             parameters.stamp = self._stamp(wrapper)
         return _cached, (wrapper.__wrapped__, parameters)
@@ -204,6 +203,3 @@ def dumps(
     pickler.sent_classes = sent_classes
     pickler.dump(value)
     return file.getvalue()
-
-
-keep_released_names(__name__)

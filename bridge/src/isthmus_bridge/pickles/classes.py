@@ -22,7 +22,6 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import lazy_annotations, per_process, script_classes
 
 if TYPE_CHECKING:
@@ -70,7 +69,7 @@ def identify(kind: type) -> None:
 def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
     """How a class is pickled by value. `is_owner`: its attributes replace those in the other process."""
     setter = _fill if is_owner else _fill_new
-    # The type of a dict marks a class that is not its owner's: older releases take no further argument.
+    # The type of a dict marks a class that is not its owner's. Stored pickles have this form.
     marked = dict if is_owner else OrderedDict
     identity = CLOUDPICKLE.get_or_create_tracker_id(kind)
     if issubclass(kind, Enum):
@@ -240,6 +239,3 @@ def _fill_new(kind: Any, state: _State) -> None:
     """Like `_fill`, but only if the class is new in this process."""
     if id(kind) in _unfilled:
         _set_attributes(kind, state)
-
-
-keep_released_names(__name__)

@@ -12,8 +12,6 @@ import pickle
 import threading
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
@@ -69,9 +67,6 @@ class _Reference(NamedTuple):
     def __reduce__(self) -> tuple[Any, ...]:
         return dependency, (self.place,)
 
-
-# Not last, because the pickle below has to name `dependency` by its released module.
-keep_released_names(__name__)
 
 ONE_DEPENDENCY = only_dependencies(1)
 """The pickle for a call whose only argument is a future."""

@@ -13,8 +13,6 @@ import sys
 import types
 from typing import Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 __all__ = [
     "ARE_LAZY",
     "BODY",
@@ -127,6 +125,3 @@ def reduced_reference(reference: Any) -> tuple[Any, ...]:
     kept = ("__forward_module__", "__forward_is_class__", "__extra_names__")
     state = {name: getattr(reference, name) for name in kept}
     return type(reference), (reference.__forward_arg__,), (None, state)
-
-
-keep_released_names(__name__)

@@ -29,7 +29,6 @@ import weakref
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from isthmus_bridge.base.limits import MAPPED_BYTES_MIN
-from isthmus_bridge.base.released_names import keep_released_names
 
 from ..base.exceptions import IsthmusError
 
@@ -198,6 +197,3 @@ def _refusal(path: str, reason: str) -> MappedFileError:
         f"an array is a numpy.memmap of the file {path}, which {reason}. To send its data, pass "
         "numpy.array(array). To fill the file, run the tasks on its machine, or let them return their parts"
     )
-
-
-keep_released_names(__name__)

@@ -159,9 +159,6 @@ class _Marker(reducers.Pickler):
     """
 
     def persistent_id(self, value: Any) -> Any:
-        if type(value) is types.FunctionType and value in reducers.RESTORERS:
-            # The module that pickles name for them may not be imported.
-            return "restorer", value.__name__
         return ("class", id(value)) if isinstance(value, type) else None
 
     def _dynamic_function_reduce(self, function: Any) -> Any:

@@ -29,7 +29,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.base.limits import SPACES_KEPT_MAX
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime import finalization
 
 if TYPE_CHECKING:
@@ -294,6 +293,3 @@ def _new(namespace: Namespace, brought: dict[str, Any]) -> dict[str, Any]:
                 new[name] = value
                 loading.early.append((namespace, name))
     return new
-
-
-keep_released_names(__name__)

@@ -10,8 +10,6 @@ import threading
 from contextvars import Context, ContextVar
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -62,6 +60,3 @@ def replace(values: dict[str, Any]) -> None:
         new = KINDS.get(type(value))
         if new is not None:
             values[name] = new(value)
-
-
-keep_released_names(__name__)

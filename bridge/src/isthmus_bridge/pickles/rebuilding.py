@@ -21,8 +21,6 @@ import pickle
 import types
 from typing import Any
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 __all__ = ["dump", "is_needed", "rebuild"]
 
 _HEAP_TYPE = 1 << 9
@@ -101,6 +99,3 @@ def _customises_pickling(kind: type) -> bool:
 def _slots(kind: type) -> list[str]:
     names: list[str] = copyreg._slotnames(kind)  # type: ignore[attr-defined]
     return names
-
-
-keep_released_names(__name__)

@@ -28,13 +28,12 @@ from typing import TYPE_CHECKING, Any
 import cloudpickle
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import arrays, lazy_annotations, typing_forms
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["RESTORERS", "Pickler", "has_usual_state", "is_importable"]
+__all__ = ["Pickler", "has_usual_state", "is_importable"]
 
 _NAMESPACES_OF_PYDANTIC = "pydantic._internal._namespace_utils"
 """A function decorated with `validate_call` has a resolver that refers to all globals of the program.
@@ -215,12 +214,3 @@ _REDUCERS: dict[type, Callable[[Any], Any]] = {
 }
 
 _CLASS_MAKERS = (CLOUDPICKLE.make_skeleton_class, CLOUDPICKLE.make_skeleton_enum)
-
-RESTORERS = (_property, _reference, _set_state)
-"""The functions that pickles call. Every release must find them, so pickles name them in `by_value`."""
-
-for _restorer in RESTORERS:
-    _restorer.__module__ = "isthmus_bridge.by_value"
-
-
-keep_released_names(__name__)

@@ -31,7 +31,7 @@ def is_of_script(kind: type) -> bool:
 
 
 def new_identity(kind: type) -> str:
-    """A random text, the run, the fields and the name. To older releases, all of it is only a random text."""
+    """A random text, the run, the fields and the name. Stored pickles may have only the random text."""
     return f"{os.urandom(8).hex()}:{_RUN}:{_shape(kind)}:{kind.__qualname__}"
 
 

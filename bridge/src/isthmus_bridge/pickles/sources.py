@@ -10,7 +10,6 @@ from types import ModuleType
 from typing import Final
 
 from isthmus_bridge.base.limits import SOURCE_MODULES_MAX
-from isthmus_bridge.base.released_names import keep_released_names
 
 __all__ = ["included", "is_source", "load"]
 
@@ -62,9 +61,7 @@ def _opcodes(*arguments: str) -> bytes:
     texts = b"".join(
         pickle.BINUNICODE + struct.pack("<I", len(text)) + text for text in map(str.encode, arguments)
     )
-    return (
-        pickle.GLOBAL + b"isthmus_bridge.sources\nload\n" + texts + pickle.TUPLE2 + pickle.REDUCE + pickle.POP
-    )
+    return pickle.GLOBAL + f"{__name__}\nload\n".encode() + texts + pickle.TUPLE2 + pickle.REDUCE + pickle.POP
 
 
 def included(data: bytes) -> bytes:
@@ -76,6 +73,3 @@ def included(data: bytes) -> bytes:
         return data
     titles = {title.decode() for title in re.findall(_PREFIX.encode() + rb"[0-9a-f]{32}", data)}
     return b"".join(_loaded[title][1] for title in sorted(titles) if title in _loaded) + data
-
-
-keep_released_names(__name__)

@@ -10,7 +10,6 @@ import typing
 from typing import Any
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
-from isthmus_bridge.base.released_names import keep_released_names
 
 __all__ = ["KINDS", "reduced"]
 
@@ -84,6 +83,3 @@ def reduced(value: Any) -> Any:
 
 
 KINDS = frozenset({"NewType", "TypeAliasType", "TypeVar", "ParamSpec", "TypeVarTuple"})
-
-
-keep_released_names(__name__)

@@ -10,8 +10,6 @@ from __future__ import annotations
 import importlib
 import sys
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 __all__ = ["current", "put", "use"]
 
 _current: bytes | None = None
@@ -39,6 +37,3 @@ def put(key: bytes | None) -> None:
         _own = bytes(process.authkey)
     process.authkey = _own if key is None else key
     _current = key
-
-
-keep_released_names(__name__)

@@ -11,8 +11,6 @@ import sys
 import threading
 from contextvars import ContextVar
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 __all__ = [
     "ONLY_NATIVE",
     "EngineCall",
@@ -124,6 +122,3 @@ def require_native(what: str) -> None:
         call.meet(limit)
     if calls:
         raise LimitError(limit)
-
-
-keep_released_names(__name__)

@@ -11,8 +11,6 @@ import inspect
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
@@ -158,6 +156,3 @@ def checkpoint_period(kind: type) -> float | None:
     if not period >= 0:
         raise ValueError(f"{kind.__qualname__}.checkpoint_seconds is at least 0, not {period!r}")
     return float(period)
-
-
-keep_released_names(__name__)

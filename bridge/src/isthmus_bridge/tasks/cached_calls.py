@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime import engine_calls
 from isthmus_bridge.tasks.cached_plans import Plan
 
@@ -53,6 +52,3 @@ class CachedFunction:
     def __repr__(self) -> str:
         """Errors about the result name the function with this."""
         return str(getattr(self.function, "__qualname__", self.function))
-
-
-keep_released_names(__name__)

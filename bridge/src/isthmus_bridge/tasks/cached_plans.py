@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 __all__ = ["Plan"]
 
 
@@ -32,6 +30,3 @@ class Plan(NamedTuple):
     remarks: bytes = b""
     searching: tuple[Any, ...] = ()
     texts: tuple[str, ...] = ()
-
-
-keep_released_names(__name__)

@@ -11,7 +11,6 @@ import re
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.pickles import caches, dependencies, namespaces, script_classes, sources
 from isthmus_bridge.pickles.dependencies import ONE_DEPENDENCY, only_dependencies
@@ -322,6 +321,3 @@ def _builtin(name: str) -> Callable[..., Any]:
     if name == "convert":
         return convert
     raise FunctionError(f"this executor has no built-in function {name!r}")
-
-
-keep_released_names(__name__)

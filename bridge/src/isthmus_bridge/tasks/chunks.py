@@ -26,7 +26,6 @@ import sys
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
 from isthmus_bridge.tasks.errors import FailedChunk, Failure, describe, element_errors
 from isthmus_bridge.tasks.function_state import state_of
@@ -204,6 +203,3 @@ def _until_problem(function: object, values: list[Any]) -> tuple[bytes, dict[str
             return neutral.list_header(count) + bytes(packed), told
     # In the list, the value is nested one level deeper than by itself.
     raise neutral.NeutralError("the values of a chunk are nested too deep for a neutral value")
-
-
-keep_released_names(__name__)

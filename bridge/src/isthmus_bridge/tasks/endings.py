@@ -6,7 +6,6 @@ import pickle
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from isthmus_bridge import cancellation
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime import shown
 from isthmus_bridge.tasks import calls, results
 
@@ -91,6 +90,3 @@ def of_failed_setup(failure: Failure) -> Ending:
 def no_memory(size: int) -> MemoryError:
     """The error of a task whose arguments could not be received."""
     return MemoryError(f"there is no memory for {size} bytes of arguments in this executor")
-
-
-keep_released_names(__name__)

@@ -16,7 +16,6 @@ from isthmus_bridge.base.limits import (
     TEXT_BYTES_MAX,
     TRACEBACK_FRAMES_MAX,
 )
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import rebuilding
 from isthmus_bridge.pickles.pickling import dump_by_value
 from isthmus_bridge.values.neutral import Packed
@@ -266,6 +265,3 @@ def _pickled(error: BaseException) -> bytes | None:
         return data if type(pickle.loads(data)) is type(error) else plain
     except _RAISED_BY_CLASSES:
         return plain
-
-
-keep_released_names(__name__)

@@ -12,8 +12,6 @@ import itertools
 from types import GeneratorType
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
@@ -152,6 +150,3 @@ def taken(outcomes: list[tuple[Any, BaseException | None]], index: int) -> Any:
     if error is not None:
         raise error
     return value
-
-
-keep_released_names(__name__)

@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from isthmus_bridge.base.client_features import hooks as _hooks
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.tasks.errors import element_errors
 from isthmus_bridge.values import envelopes
 
@@ -200,6 +199,3 @@ def around(fields: dict[str, Any], receiver: str, task: str | None, attempt: int
 def _leave(manager: contextlib.AbstractContextManager[object], *exception: Any) -> None:
     """Ignore what the manager returns: a task whose exception is suppressed would have no value."""
     manager.__exit__(*exception)
-
-
-keep_released_names(__name__)

@@ -18,7 +18,6 @@ from time import perf_counter
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from isthmus_bridge.base import limits
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.tasks.metric_reports import reporter
 
 if TYPE_CHECKING:
@@ -261,6 +260,3 @@ def _forked() -> None:
 
 
 os.register_at_fork(after_in_child=_forked)
-
-
-keep_released_names(__name__)

@@ -12,8 +12,6 @@ import re
 import threading
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
@@ -85,6 +83,3 @@ def value(text: str) -> Any:
             f"backend={origin.engine!r} can use"
         )
     return given.values[text]
-
-
-keep_released_names(__name__)

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base.exceptions import type_name
 from isthmus_bridge.base.payload_limit import ADVICE, PAYLOAD_BYTES_MAX
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import large_bytes, pickling
 from isthmus_bridge.tasks.calls import NEUTRAL, PICKLE, RAW, FromSwift
 from isthmus_bridge.tasks.errors import FailedChunk, Failure, describe
@@ -147,6 +146,3 @@ def _name(function: Any) -> str:
     if isinstance(function, FromSwift):
         function = function.func
     return str(getattr(function, "__qualname__", None) or getattr(function, "__name__", None) or function)
-
-
-keep_released_names(__name__)

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base.exceptions import type_name
 from isthmus_bridge.base.limits import INLINE_BYTES_MAX, NEUTRAL_DECIMAL_DIGITS_MAX, NEUTRAL_DEPTH_MAX
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.values import neutral_arrays, neutral_runs, neutral_scalars, neutral_tags
 from isthmus_bridge.values.neutral_arrays import VIEW_BYTES_MIN, NeutralArray
 from isthmus_bridge.values.neutral_reader import (
@@ -391,6 +390,3 @@ class _Packer:
         self.out.append(kind)
         self.out += head
         self.buffer(data)
-
-
-keep_released_names(__name__)

@@ -8,8 +8,6 @@ import re
 import struct
 from typing import Any
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 __all__ = ["NeutralArray", "elements", "head", "needs_padding", "padded", "read", "read_padded"]
 
 _DTYPE = re.compile(
@@ -139,6 +137,3 @@ def read(body: memoryview, *, is_aligned: bool = False) -> Any:
         return (flat if is_aligned else flat.copy()).view(np.dtype(dtype)).reshape(shape)
     except (TypeError, ValueError) as error:
         raise ValueError(f"array of dtype {dtype!r} and shape {shape} in a neutral value: {error}") from None
-
-
-keep_released_names(__name__)

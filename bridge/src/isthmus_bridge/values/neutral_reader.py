@@ -26,9 +26,6 @@ SHORT_LIST = 8
 class NeutralError(IsthmusError, TypeError):
     """A value has no neutral form, or data is not a valid neutral value."""
 
-    # Tracebacks and stored pickles have this name.
-    __module__ = "isthmus_bridge.neutral"
-
 
 def unpack(data: bytes | bytearray | memoryview, *, dependency: Callable[[int], Any] | None = None) -> Any:
     """Decode one value. `dependency` returns the values of dependencies by their numbers.

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 
 class Hyperlink(str):
     """Everywhere else it is an ordinary string."""
@@ -32,6 +30,3 @@ def html_table(title: str, facts: Mapping[str, object]) -> str:
         for name, value in facts.items()
     )
     return f"<b>{as_html(title)}</b><table>{rows}</table>"
-
-
-keep_released_names(__name__)

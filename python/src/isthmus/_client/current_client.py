@@ -6,8 +6,6 @@ import os
 import threading
 from typing import Any, Final, Literal, overload
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from .._base import current as _current
 from .._tasks.running_task import get_task, require_native
 from .._transport.addresses import needs_keys
@@ -127,6 +125,3 @@ def _connected() -> Client:
 
 
 _current.client_of_task.append(_client_of_task)
-
-
-keep_released_names(__name__)

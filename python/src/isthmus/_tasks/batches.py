@@ -10,8 +10,6 @@ from datetime import datetime, timezone
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from .._base import limits
 from .._protocol import client_records, wire
 from .._protocol.wire_fields import check_text
@@ -164,6 +162,3 @@ def map_calls(
             yield futures.pop().result(None if deadline is None else max(0.0, deadline - time.monotonic()))
 
     return results()
-
-
-keep_released_names(__name__)

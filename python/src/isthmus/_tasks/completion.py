@@ -8,8 +8,6 @@ import time
 from collections.abc import Callable, Iterable, Iterator, KeysView, ValuesView
 from typing import Any
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from .._base import limits
 from .._base.durations import Duration, in_seconds
 from .._base.interrupts import is_interactive
@@ -125,6 +123,3 @@ def replaced(nested: Any, replace: Callable[[concurrent.futures.Future[Any]], An
     if isinstance(nested, tuple) and hasattr(nested, "_fields"):
         return type(nested)(*(replaced(item, replace) for item in nested))
     return nested
-
-
-keep_released_names(__name__)

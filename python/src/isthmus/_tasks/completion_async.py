@@ -13,8 +13,6 @@ from concurrent.futures._base import DoneAndNotDoneFutures
 from contextlib import ExitStack, closing, suppress
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from .._base.durations import Duration, in_seconds
 from .._base.threaded import call_in_loop
 from .._session.future_owner import Owner
@@ -192,6 +190,3 @@ async def gather_async(futures: Any, timeout: Duration | None) -> Any:
             elif (error := future.exception()) is not None:
                 raise error
     return replaced(nested, lambda future: future.result())
-
-
-keep_released_names(__name__)

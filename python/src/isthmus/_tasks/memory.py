@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from .._protocol import client_records
 from ..errors import ClusterError
 from .requests import questions
@@ -76,6 +74,3 @@ def ask(submitter: Submitter, timeout: float | None = None) -> list[StoreMemory]
         return [StoreMemory(*(store[name] for name in names)) for store in report]
     except (KeyError, TypeError) as error:
         raise ClusterError(f"the scheduler sent a malformed report of its memory: {error!r}") from None
-
-
-keep_released_names(__name__)

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from isthmus_bridge.base import advice, oldest
-from isthmus_bridge.base.released_names import keep_released_names
 
 from .signatures.calls import as_completed
 from .ties.collections import futures_of
@@ -69,6 +68,3 @@ def _counted(results: Iterator[T], bar: Any, total: int | None, title: str) -> I
         for result in results:
             yield result
             drawn.update()
-
-
-keep_released_names(__name__)

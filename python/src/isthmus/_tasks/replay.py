@@ -15,6 +15,7 @@ from types import CoroutineType
 from typing import Any, Final
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
+from isthmus_bridge.base.released_names import MOVED
 from isthmus_bridge.pickles import dependencies, namespaces
 from isthmus_bridge.pickles.script_classes import counterpart
 from isthmus_bridge.runtime import coroutines
@@ -51,8 +52,14 @@ _REASONS: Final = {
     "unfinished": "it has not ended. Wait for it with exception(), or see what it is doing with stack()",
     "unsent": "the call was never submitted. exception() says why",
 }
-_OF_ENGINES: Final = ("isthmus_bridge.references", "isthmus_bridge.tied.")
-_OF_OPERATIONS: Final = ("isthmus._streams.", "isthmus.ml._gangs.")
+_OF_ENGINES: Final = (
+    "isthmus_bridge.tasks.references",
+    "isthmus_bridge.engines.celery.calls",
+    "isthmus_bridge.engines.dask.p2p",
+    "isthmus_bridge.engines.dask.whole_graphs",
+    "isthmus_bridge.engines.ray.calls",
+)
+_OF_OPERATIONS: Final = ("isthmus._services.streams.", "isthmus.ml._gangs.")
 #: The functions of the bridge that create a class, and the argument that has its identity.
 _IDENTITY_AT: Final = {"_make": 4, "_make_by_metaclass": 4, "_make_enum": 5}
 
@@ -194,9 +201,11 @@ class _Loader:
 
     def substitute(self, module: str, name: str, found: Any) -> Any:
         """What a pickle gets when it names the object `found`."""
-        if module.startswith(_OF_ENGINES):
+        # An argument may be a stored result.
+        module = MOVED.get(module, module)
+        if module in _OF_ENGINES:
             raise self._refusal("engine")
-        if module == "isthmus_bridge.classes" and name in _IDENTITY_AT:
+        if module == "isthmus_bridge.pickles.classes" and name in _IDENTITY_AT:
             return partial(self._class, found, _IDENTITY_AT[name])
         if found is namespaces.make_function:
             return self._function

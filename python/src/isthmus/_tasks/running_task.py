@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime import engine_calls
 
 from .._session.threads.subtasks import current_attempt
@@ -61,6 +60,3 @@ def get_task() -> RunningTask | None:
         return None
     session, sequence, attempt = running
     return RunningTask(f"{session:016x}-{sequence}", attempt)
-
-
-keep_released_names(__name__)

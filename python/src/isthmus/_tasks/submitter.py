@@ -10,7 +10,6 @@ from concurrent.futures import CancelledError
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from isthmus_bridge.base.client_features import hooks
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles.large_bytes import OUT_OF_BAND_BYTES_MIN, with_out_of_band
 
 from .._base import import_guard as _import_guard
@@ -392,6 +391,3 @@ def _credit_for(count: int, dependencies: int) -> int:
             f"dependencies_per_task_max ({_DEPENDENCIES_MAX})"
         )
     return min(size, limits.COUNTED_PAYLOAD_BYTES_MAX)
-
-
-keep_released_names(__name__)

@@ -8,7 +8,6 @@ import types
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles.by_value import is_importable
 
 from .._base.current import current
@@ -248,6 +247,3 @@ def task(function: Callable[..., Any] | None = None, /, **options: Any) -> Any:
     if function is None:
         return lambda decorated: TaskFunction(decorated, made)
     return TaskFunction(function, made)
-
-
-keep_released_names(__name__)

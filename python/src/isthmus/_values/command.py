@@ -7,8 +7,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from .._protocol import wire
 from ..options import SwiftFunction, TaskOptions
 from .command_outcomes import CommandFailed, CommandResult
@@ -190,6 +188,3 @@ def _word(value: object, place: str) -> object:
     except UnicodeDecodeError:
         # The name of a file need not be UTF-8.
         return data
-
-
-keep_released_names(__name__)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from ..errors import RemoteError
 
 _KEYS: Final = frozenset({"returncode", "stdout", "stderr"})
@@ -59,6 +57,3 @@ def as_result(value: Any) -> Any:
 def error_class(name: str, message: str) -> type[RemoteError]:
     """The class for the summary of an error. A user's own error may have the same name."""
     return CommandFailed if name == "CommandFailed" and message.startswith("exit status ") else RemoteError
-
-
-keep_released_names(__name__)

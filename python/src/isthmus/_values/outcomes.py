@@ -8,7 +8,6 @@ from concurrent.futures import CancelledError, process
 from dataclasses import dataclass, replace
 from typing import Any, Final, Literal, NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime.guests import WARNING, warn_once
 
 from .. import errors
@@ -478,6 +477,3 @@ def _part(parts: list[tuple[int, wire.Payload]], kind: int) -> wire.Payload | No
 def _text(parts: list[tuple[int, wire.Payload]], kind: int) -> str:
     payload = _part(parts, kind)
     return bytes(payload.data).decode(errors="replace") if payload is not None else ""
-
-
-keep_released_names(__name__)

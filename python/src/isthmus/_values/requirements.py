@@ -8,8 +8,6 @@ import warnings
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from .._base import limits
 from .._protocol.wire import FieldValue
 
@@ -206,6 +204,3 @@ def fields(
     if retry_on:
         found["retry_on"] = "\n".join(retry_on)
     return found
-
-
-keep_released_names(__name__)

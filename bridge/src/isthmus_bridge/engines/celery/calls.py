@@ -11,8 +11,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -62,6 +60,3 @@ def run_bare(tasks: list[Any], signature: Any, /, *args: Any, **kwargs: Any) -> 
     if signature.get("subtask_type"):
         return signature.apply(args, kwargs).get()
     return signature(*args, **kwargs)
-
-
-keep_released_names(__name__)

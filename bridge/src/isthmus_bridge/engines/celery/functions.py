@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from celery import Task
 
+from isthmus_bridge.base.released_names import released_name
 from isthmus_bridge.engines.celery.calls import Message
 from isthmus_bridge.tasks.calls import NEUTRAL, PICKLE, load_arguments
 from isthmus_bridge.values import envelopes, neutral
@@ -19,15 +20,17 @@ if TYPE_CHECKING:
 
 __all__ = ["is_canvas", "may_be_task", "read"]
 
-_TASK_MARK, _MESSAGE_MARK, _MARK_BYTES = b"_unpickle_task", Message.__module__.encode(), 256
-"""These texts appear in a pickle that begins with a registered task or a `Message`."""
+_TASK_MARK, _MARK_BYTES = b"_unpickle_task", 256
+"""This text appears in a pickle that begins with a registered task."""
+_MESSAGE_MARKS = Message.__module__.encode(), released_name(Message.__module__).encode()
+"""One of these appears in a pickle that begins with a `Message`. Stored calls may have the second."""
 
 
 def may_be_task(call: Call) -> bool:
     """False for most ordinary functions, without unpickling them."""
     codec, data, _ = call.arguments if call.function is None else call.function.definition
     start = bytes(memoryview(data)[envelopes.end_of(codec, data) :][:_MARK_BYTES])
-    if _MESSAGE_MARK in start:
+    if any(mark in start for mark in _MESSAGE_MARKS):
         return True
     return _TASK_MARK in start if call.function is None else _task_name(codec, bytes(data)) is not None
 

@@ -33,7 +33,6 @@ from redis import RedisError
 from isthmus_bridge.backends import base, variables
 from isthmus_bridge.backends.base import Call, CallId, Outcome
 from isthmus_bridge.backends.grouping import AHEAD_SECONDS
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.engines.celery import canvas as celery_canvas
 from isthmus_bridge.engines.celery import functions
 from isthmus_bridge.engines.celery.task import (
@@ -431,6 +430,3 @@ def _read_outcome(call: Call, meta: Any) -> Outcome:
             (kind, codec, text if kind == 4 and text else data, rest) for kind, codec, data, rest in parts
         ),
     )
-
-
-keep_released_names(__name__)

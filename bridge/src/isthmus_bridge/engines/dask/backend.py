@@ -96,7 +96,7 @@ def run_group(name, data, given, replies, *buffers):
     remote = importlib.import_module("isthmus_bridge.backends.remote")
     if left_out:
         remote.order(name, left_out, ())
-    if is_graph := "isthmus_bridge.tied.dask_graphs" in given:
+    if is_graph := "isthmus-whole-graph" in given:
         secede()
     is_alone = worker.state.nthreads == 1 and not is_graph
     own_process = importlib.import_module("isthmus_bridge.engines.dask.own_process")

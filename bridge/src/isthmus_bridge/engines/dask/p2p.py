@@ -12,7 +12,6 @@ from importlib import import_module
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.engines.dask import shuffle
 from isthmus_bridge.engines.dask.private_names import DASK
 
@@ -67,6 +66,3 @@ def run(node: Any, specs: dict[str, Any], keys: list[Any], *values: Any) -> Any:
     """Run a node that takes part in the shuffles with these specifications, on these inputs."""
     with _as_worker(SimpleNamespace(plugins={"shuffle": _Plugin(specs)})):
         return node(dict(zip(keys, values, strict=True)))
-
-
-keep_released_names(__name__)

@@ -10,8 +10,6 @@ from importlib import import_module
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
@@ -94,6 +92,3 @@ def _exchange(config: Any, section: dict[Any, Any], path: tuple[Any, ...], value
     else:
         section[name] = value
     return before
-
-
-keep_released_names(__name__)

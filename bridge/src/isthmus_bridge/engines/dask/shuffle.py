@@ -11,8 +11,6 @@ import sys
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
@@ -132,6 +130,3 @@ def _join(pieces: list[Any]) -> Any:
     except TypeError:
         # Dask cannot unite categories that differ in type or order. Its shuffle on disk does this instead.
         return pd.concat(pieces)
-
-
-keep_released_names(__name__)

@@ -7,18 +7,20 @@ import threading
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime import guests
 from isthmus_bridge.tasks import references
 from isthmus_bridge.tasks.graphs import taken
+from isthmus_bridge.base.released_names import released_name
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 __all__ = ["MARK", "WARNINGS_TOPIC", "compute", "is_graph"]
 
-MARK = "isthmus_bridge.tied.dask_graphs"
-"""How calls name this module. Under this key, the backend gives a call the resources of its address."""
+MARK = "isthmus-whole-graph"
+"""Under this key, the backend gives a call the resources of its address."""
+_MODULE_NAMES = __name__.encode(), released_name(__name__).encode()
+"""How calls name this module. Stored calls may have the second name."""
 WARNINGS_TOPIC = "isthmus-warnings"
 """The topic of Dask's events that have the `repr` of a node's key and a warning for its client."""
 _ARRIVAL_SECONDS = 5.0
@@ -32,7 +34,8 @@ Layer = tuple[dict[Any, Any], dict[str, Any]]
 
 def is_graph(call: Any) -> bool:
     """Whether this call of a backend is one of `compute`, which needs a task of Dask to itself."""
-    return call.function is not None and MARK.encode() in bytes(call.function.definition[1][:64])
+    start = b"" if call.function is None else bytes(call.function.definition[1][:64])
+    return any(name in start for name in _MODULE_NAMES)
 
 
 def compute(layers: list[Layer], keys: list[Any], held: Mapping[Any, Sequence[str]], form: str) -> Any:
@@ -127,6 +130,3 @@ def _wait(futures: list[Any], *, raises: bool) -> None:
             if raises and future.status == "error":
                 future.result()
         futures = waiting
-
-
-keep_released_names(__name__)

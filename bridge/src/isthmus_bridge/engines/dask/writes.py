@@ -8,7 +8,6 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from isthmus_bridge.base import client_features
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.engines.dask.driver import targets
 from isthmus_bridge.engines.dask.whole_graphs import WARNINGS_TOPIC
 from isthmus_bridge.runtime import engine_calls, guests
@@ -80,6 +79,3 @@ def _named(how: Exclusion, name: str) -> Iterator[None]:
         elif (lock := lock_of_dask(name)) is not None:
             held.enter_context(lock)
         yield
-
-
-keep_released_names(__name__)

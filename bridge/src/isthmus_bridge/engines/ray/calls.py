@@ -17,7 +17,6 @@ from functools import partial
 from typing import Any
 
 from isthmus_bridge.base import gpus
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.engines.ray.private_names import RAY
 
 __all__ = ["Body", "call_method"]
@@ -71,6 +70,3 @@ def call_method(method: Any, /, *args: Any, **kwargs: Any) -> Any:
         return ray.get(method.remote(*args, **kwargs))
     except ray.exceptions.RayTaskError as error:
         raise error.cause from None
-
-
-keep_released_names(__name__)

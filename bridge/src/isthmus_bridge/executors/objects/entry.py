@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 import _isthmus
 from isthmus_bridge.base.after_import import after_import
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.cancellation import TIMED_OUT, TaskCancelled
 from isthmus_bridge.executors.objects import (
     awaitables,
@@ -294,6 +293,3 @@ def _bind_around(
         [args[index] if index in handles else one for index, one in enumerate(built)],
         {name: kwargs[name] if name in handles else one for name, one in named.items()},
     )
-
-
-keep_released_names(__name__)

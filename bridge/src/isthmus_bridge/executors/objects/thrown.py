@@ -10,7 +10,6 @@ from __future__ import annotations
 from typing import Any
 
 import _isthmus
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.executors.objects import scopes
 from isthmus_bridge.executors.objects.limits import RAISED_KEPT_MAX
@@ -69,6 +68,3 @@ def exception(kind: str, *parts: Any) -> BaseException:
     error = SwiftError(text)
     error.swift_type, error.swift_callback = swift_type, callback
     return error
-
-
-keep_released_names(__name__)

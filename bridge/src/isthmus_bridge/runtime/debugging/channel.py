@@ -7,7 +7,6 @@ import time
 from typing import TYPE_CHECKING, Final
 
 import _isthmus
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime import guests
 from isthmus_bridge.runtime.debugging import messages, stacks
 
@@ -19,7 +18,7 @@ POLL_SECONDS: Final = 0.02
 ENDED: Final = "its task has ended"
 _WITHOUT_TASK: Final = "it is in an initializer, a child process or a thread without a task"
 _EXECUTOR: Final = os.getpid()
-#: Pickles of release 504d8a58 may name it here.
+#: Stored pickles may name it here.
 Unanswered: Final = messages.Unanswered
 
 _answers: Final[dict[int, list[tuple[int, str]]]] = {}
@@ -81,6 +80,3 @@ class Link:
         while (answer := self.answer()) is None:
             time.sleep(POLL_SECONDS)
         return answer
-
-
-keep_released_names(__name__)

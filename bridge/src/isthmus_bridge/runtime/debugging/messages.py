@@ -18,9 +18,6 @@ _HEAD: Final = struct.Struct("<BQQI4xQ")
 class Unanswered(BaseException):
     """Nobody answers the debugger, for the reason in the message. pdb would catch an `Exception`."""
 
-    # Peers of release 504d8a58 find it only there.
-    __module__ = "isthmus_bridge.debugging.channel"
-
 
 def encode(kind: int, attempt: tuple[int, int, int], number: int, text: str) -> bytes:
     """A message. A text that is too long loses its middle, and says so."""

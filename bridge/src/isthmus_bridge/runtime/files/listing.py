@@ -16,7 +16,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime.files import stores
 from isthmus_bridge.runtime.files.names import is_url, joined, shown
 from isthmus_bridge.runtime.files.reading import Copy, digest, stamp_of
@@ -158,6 +157,3 @@ def look(names: Sequence[Sequence[str]], all_but: str | None) -> list[list[Found
 def digests(files: Sequence[Found]) -> list[str]:
     """The task that tells whether files with other stamps are copies."""
     return [_digest(one.copies) for one in files]
-
-
-keep_released_names(__name__)

@@ -10,7 +10,6 @@ import tempfile
 from collections.abc import Sequence
 from typing import IO, Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime.files import stores, web
 from isthmus_bridge.runtime.files.names import is_url, shown
 from isthmus_bridge.runtime.files.stores import Stamp
@@ -130,6 +129,3 @@ def digest(copies: Sequence[Copy]) -> str:
         while chunk := file.read(_REQUEST_BYTES[1]):
             whole.update(chunk)
     return whole.hexdigest()
-
-
-keep_released_names(__name__)

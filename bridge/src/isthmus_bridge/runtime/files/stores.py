@@ -23,7 +23,6 @@ from typing import IO, Any, Final, ParamSpec, TypeVar
 from urllib.parse import quote
 
 from isthmus_bridge.base import oldest
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime.files import regions, web
 from isthmus_bridge.runtime.files.names import joined, links, scrubbed, shown
 from isthmus_bridge.runtime.files.proxies import behind_proxy
@@ -230,6 +229,3 @@ def remove(url: str, /, name: str) -> None:
     """Delete an object of a folder."""
     system, path, is_arrow = _opened(joined(url, name))
     (system.delete_file if is_arrow else system.rm_file)(path)
-
-
-keep_released_names(__name__)

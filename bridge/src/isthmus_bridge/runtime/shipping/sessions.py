@@ -12,7 +12,6 @@ import sys
 from typing import TYPE_CHECKING, Final
 
 from isthmus_bridge.base import gpus
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime.log_records import LEVEL_VARIABLE, root_level
 from isthmus_bridge.runtime.shipping import folders, modules
 
@@ -180,6 +179,3 @@ def _set_up_engine(has_code: bool, env: dict[str, str]) -> None:
     env.pop(LEVEL_VARIABLE, None)
     # The process has mostly started with them. Setting one again would count as a change for its other calls.
     os.environ.update({name: value for name, value in env.items() if os.environ.get(name) != value})
-
-
-keep_released_names(__name__)

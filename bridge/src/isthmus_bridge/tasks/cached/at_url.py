@@ -6,7 +6,6 @@ import contextlib
 import io
 import os
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime.files import stores
 from isthmus_bridge.runtime.files.names import joined
 from isthmus_bridge.tasks.cached.directory import decoded, encoded
@@ -105,6 +104,3 @@ def _remove_all(url: str, group: str, ending: str) -> int:
 def _remove(url: str, name: str) -> None:
     with contextlib.suppress(FileNotFoundError):
         stores.remove(url, name)
-
-
-keep_released_names(__name__)

@@ -16,7 +16,6 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Any, Final
 
 from isthmus_bridge.base.limits import INLINE_BYTES_MAX
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.tasks.cached.entries import Entry
 from isthmus_bridge.tasks.cached.leases import Lease
 
@@ -290,6 +289,3 @@ def _checksum(parts: list[Any]) -> int:
     for part in parts:
         checksum = zlib.crc32(part, checksum)
     return checksum
-
-
-keep_released_names(__name__)

@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator
 from enum import Enum
 from typing import Any, Final
 
+from isthmus_bridge.base.released_names import released_name
 from isthmus_bridge.tasks.cached import bytecode, libraries
 from isthmus_bridge.tasks.cached.values import LEAVES, Hasher, Parts, unnamed
 
@@ -118,10 +119,10 @@ class KeyHasher(Hasher):
         elif isinstance(value, type):
             # A class that a library makes for the user may name that library as its module.
             is_fixed = value.__flags__ & _IMMUTABLE or _is_found(value)
-            if is_fixed and self._is_of_library(value.__module__):
+            if is_fixed and self._is_of_library(_stored_module(value)):
                 self.write(value.__qualname__)
                 return None
-        elif _is_found(value) and self._is_of_library(value.__module__):
+        elif _is_found(value) and self._is_of_library(_stored_module(value)):
             self.write(value.__qualname__)
             return None
         found = self._numbers.get(id(value))
@@ -257,6 +258,11 @@ class KeyHasher(Hasher):
 
 def _is_own_module(value: Any) -> bool:
     return issubclass(type(value), types.ModuleType) and libraries.version(value.__name__) is None
+
+
+def _stored_module(definition: Any) -> Any:
+    """The module of a function or class, as stored keys have it."""
+    return released_name(definition.__module__, definition.__qualname__)
 
 
 def _is_found(value: Any) -> bool:

@@ -14,7 +14,6 @@ from importlib.machinery import ModuleSpec, PathFinder
 from typing import Any, NamedTuple
 
 from isthmus_bridge.base.limits import CODES_KEPT_MAX
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.runtime import program_modules
 from isthmus_bridge.runtime.imports import OWN, STANDARD, Stamp, history, is_installed, stamp
 from isthmus_bridge.runtime.shipping.sessions import tenants
@@ -207,6 +206,3 @@ def _is_compiled_from(text: bytes, code: types.CodeType) -> bool:
     except (SyntaxError, ValueError):
         return False
     return again == code or bytecode.read(again).digest == bytecode.read(code).digest
-
-
-keep_released_names(__name__)

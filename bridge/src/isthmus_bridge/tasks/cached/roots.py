@@ -9,6 +9,7 @@ import types
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
+from isthmus_bridge.base.released_names import released_name
 from isthmus_bridge.tasks.cached import bytecode, libraries, mentions, outlines
 from isthmus_bridge.tasks.cached.keys import KeyHasher
 from isthmus_bridge.tasks.cached.mentions import DOCSTRINGS, Use
@@ -21,6 +22,8 @@ _READS_HINTS: Final = frozenset({"__annotations__", "get_type_hints", "get_annot
 _DECLARATIONS: Final = ("__annotations__", "__private_attributes__", "__attrs_attrs__")
 _DERIVED: Final = ("__pydantic", "__dataclass", "__attrs", "__annotat", "__slotnames", "__static")
 _ADDRESS: Final = re.compile(r" at 0x[0-9a-f]+")
+#: The module in the full name of one of our classes, which a type hint may have.
+_OWN_MODULE: Final = re.compile(r"\bisthmus[\w.]+(?=\.\w)")
 
 
 class RootHasher(KeyHasher):
@@ -70,7 +73,8 @@ class RootHasher(KeyHasher):
             names.append("__annotations__")
         found = [_remark(one, name) for name in names for one in (*self.functions, *self.classes)]
         found += [part for one in self.classes if one.__module__ == "__main__" for part in _declared(one)]
-        return hashlib.sha256(ascii(found).encode()).digest() if found else b""
+        text = _OWN_MODULE.sub(lambda module: released_name(module[0]), ascii(found))
+        return hashlib.sha256(text.encode()).digest() if found else b""
 
     def texts(self) -> tuple[str, ...]:
         """The strings in the code that could be the names of modules."""

@@ -19,7 +19,6 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from isthmus_bridge.base.limits import KEY_PARTS_DEPTH_MAX, SORTING_STEPS_MAX
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import arrays, per_process
 from isthmus_bridge.tasks.cached import tables
 
@@ -201,6 +200,3 @@ def _refusal(labels: list[str], value: Any, error: Exception) -> UnhashableError
         f"{place}. Create it inside a function, or give its class a method __isthmus_key__() that returns "
         "what identifies it, or submit the task with cache=False"
     )
-
-
-keep_released_names(__name__)

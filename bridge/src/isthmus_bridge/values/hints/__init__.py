@@ -11,7 +11,6 @@ from collections.abc import Callable, Sequence
 from inspect import Parameter
 from typing import Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.values.hints.builders import builder_of
 from isthmus_bridge.values.hints.forms import UNPACKED, Hint, resolve
 from isthmus_bridge.values.hints.limits import CACHED_MAX
@@ -183,6 +182,3 @@ def _plan(function: Any, owner: type | None) -> _Plan | None:
         for one in plan.positional
     )
     return plan if may_omit or any(one.annotation is not one.empty for one in signature.parameters) else None
-
-
-keep_released_names(__name__)

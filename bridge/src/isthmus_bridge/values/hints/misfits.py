@@ -6,7 +6,6 @@ import reprlib
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.values.hints.limits import CHOICES_SHOWN_MAX
 
 Builder = Callable[[Any, bool], Any]
@@ -56,6 +55,3 @@ def listed(choices: Iterable[object]) -> str:
     """Names or values for a message."""
     shown = [repr(one) for one in choices]
     return ", ".join(shown[:CHOICES_SHOWN_MAX]) + ", ..." * (len(shown) > CHOICES_SHOWN_MAX) or "none"
-
-
-keep_released_names(__name__)

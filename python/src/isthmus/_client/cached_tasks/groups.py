@@ -6,6 +6,7 @@ import functools
 import hashlib
 from typing import Any
 
+from isthmus_bridge.base.released_names import released_name
 from isthmus_bridge.tasks.graphs import Listing
 
 from ..._values.command import Command
@@ -32,4 +33,4 @@ def _name(function: Any) -> str:
     if not hasattr(function, "__qualname__") and hasattr(function, "__wrapped__"):
         return _name(function.__wrapped__)
     title = getattr(function, "__qualname__", None) or getattr(function, "__name__", type(function).__name__)
-    return f"{getattr(function, '__module__', '')}:{title}"
+    return f"{released_name(str(getattr(function, '__module__', '')), str(title))}:{title}"

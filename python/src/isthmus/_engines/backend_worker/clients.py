@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from isthmus_bridge.backends.base import Function, Setup
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.tasks.calls import Payload
 
 from ..._protocol import wire
@@ -113,6 +112,3 @@ class Clients:
         for key in [key for key in self._functions if key[0] == session]:
             del self._functions[key]
         self.forget_values([task for task in self._values if task[0] == session])
-
-
-keep_released_names(__name__)

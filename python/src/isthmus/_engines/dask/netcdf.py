@@ -20,7 +20,6 @@ import threading
 from collections.abc import Callable
 from typing import Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.engines.dask.writes import lock_of_dask
 from isthmus_bridge.pickles.later import Later
 
@@ -119,6 +118,3 @@ class FileLock:
 
     def __reduce__(self) -> tuple[Any, ...]:
         return FileLock, (self._path, self._manager, self._local)
-
-
-keep_released_names(__name__)

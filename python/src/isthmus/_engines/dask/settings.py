@@ -64,7 +64,7 @@ def with_settings(node: Any, settings: bytes) -> Any:
         warn_of_missing("a coroutine in a graph that goes to Dask as a whole")
         return node
     made, inputs = copy.copy(node), list(node.dependencies)
-    name = "isthmus_bridge.runtime.dask_settings:run_node"
+    name = "isthmus_bridge.engines.dask.settings:run_node"
     made.func, made.kwargs = by_name(), {}
     made.args = name, settings, (node, inputs), *map(dask.Alias, inputs)
     return made

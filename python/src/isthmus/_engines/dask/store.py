@@ -99,7 +99,7 @@ class Writers:
         self._note_netcdf_files(args)
         if isinstance(shared, str) and self._exclusion() == "order":
             self.ordered.setdefault(self._key, set()).add(shared)
-        name = f"isthmus_bridge.runtime.dask_writes:{'store' if kind == 'store_chunk' else 'call'}"
+        name = f"isthmus_bridge.engines.dask.writes:{'store' if kind == 'store_chunk' else 'call'}"
         return by_name(), (name, self._exclusion(), shared, function, *inner), kwargs
 
     def _note_netcdf_files(self, args: tuple[Any, ...]) -> None:

@@ -10,8 +10,6 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Final
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 #: How long a node may wait for room on its engine before the log says so.
 WAITING_SECONDS: Final = 15.0
 #: The machines that are checked before the first start. On others, the node itself reports what is missing.
@@ -108,6 +106,3 @@ class Pool(abc.ABC):
     @abc.abstractmethod
     def close(self) -> None:
         """Leave the engine. Nodes end, unless they wait for the next leader."""
-
-
-keep_released_names(__name__)

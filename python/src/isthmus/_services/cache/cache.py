@@ -11,7 +11,6 @@ from datetime import timedelta
 from typing import Any, Generic, Literal, TypeAlias, TypeVar, cast, get_args, overload
 
 from isthmus_bridge.base.client_features import observers
-from isthmus_bridge.base.released_names import keep_released_names
 
 from ..._base.threaded import awaitable
 from ..._tasks.owner import Owner
@@ -491,6 +490,3 @@ def opened(
     # If the handle has to make the cache again, it keeps its promise.
     settings["consistency"] = link.memory.consistency
     return Cache(link, codec)
-
-
-keep_released_names(__name__)

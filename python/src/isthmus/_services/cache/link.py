@@ -13,8 +13,6 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from ..._protocol import service_records as records
 from ..._protocol.wire import RAW
 from ..._tasks.owner import Owner
@@ -278,6 +276,3 @@ def _pieces(parts: Sequence[Bytes]) -> list[list[memoryview]]:
         pieces[-1].append(rest)
         room -= len(rest)
     return pieces
-
-
-keep_released_names(__name__)

@@ -6,14 +6,18 @@ The hashes are stored. If they changed, the unfinished jobs of an earlier releas
 from __future__ import annotations
 
 import hashlib
+import itertools
+import pickletools
 import types
 from collections.abc import Callable
 from pathlib import PurePath
 from typing import Any
 
+from isthmus_bridge.base.released_names import released_name
 from isthmus_bridge.tasks.cached import bytecode
 from isthmus_bridge.tasks.cached.values import LEAVES, Hasher, Parts, UnhashableError, encoded, unnamed
 
+from ..._protocol import service_records, wire
 from ..._tasks.task import TaskFunction
 from ...options import SwiftFunction
 from . import limits
@@ -71,7 +75,9 @@ def _content(cell: types.CellType) -> object:
 def fingerprint(
     path: str, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], encoding: bytes
 ) -> bytes:
-    """The hash of a call. `path` names the function, and `encoding` is the call as it is sent."""
+    """The hash of a call. `path` names the function, and `encoding` has its payloads as they are sent."""
+    module, colon, name = path.partition(":")
+    path = released_name(module, name) + colon + name
     is_named = type(function) in _NAMED and "<" not in path
     if is_named and not kwargs and LEAVES.issuperset(map(type, args)):
         return hashlib.sha256(encoded((path, args))).digest()[:16]
@@ -83,4 +89,26 @@ def fingerprint(
             continue
         return hasher.digest()[:16]
     # Equal values may then be taken for different ones, which is an error, but never the other way round.
-    return hashlib.sha256(encoding).digest()[:16]
+    digest = hashlib.sha256()
+    for codec, data in service_records.decode_payloads(encoding):
+        stored = _with_released_names(data) if codec == wire.PICKLE else data
+        digest.update(service_records.payload(codec, stored))
+    return digest.digest()[:16]
+
+
+def _with_released_names(data: bytes) -> bytes:
+    """A pickle as it was written before the modules that it names had moved."""
+    written = bytearray()
+    frame_size = slice(0)
+    operations = [*pickletools.genops(data), (None, None, len(data))]
+    for (opcode, text, start), (_, _, end) in itertools.pairwise(operations):
+        operation = data[start:end]
+        if opcode and opcode.name == "FRAME":
+            frame_size = slice(len(written) + 1, len(written) + len(operation))
+        elif opcode and opcode.name == "SHORT_BINUNICODE" and text and released_name(text) != text:
+            name = released_name(text).encode()
+            operation = bytes([operation[0], len(name)]) + name
+            size = int.from_bytes(written[frame_size], "little") + len(name) - len(text)
+            written[frame_size] = size.to_bytes(8, "little")
+        written += operation
+    return bytes(written)

@@ -12,7 +12,6 @@ from typing import Any, Final, NamedTuple
 
 from isthmus_bridge.base import advice as cures
 from isthmus_bridge.base import oldest
-from isthmus_bridge.base.released_names import keep_released_names
 
 from ...errors import ServiceError
 from . import limits
@@ -164,6 +163,3 @@ class Connection:
             advice = "check that it runs, and whether it needs TLS"
             return Outage(f"{where} cannot be reached; {advice} ({text})", "unreachable")
         return ServiceError(f"{where} answers: {text}", "invalid")
-
-
-keep_released_names(__name__)

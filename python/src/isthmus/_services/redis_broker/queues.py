@@ -8,8 +8,6 @@ from collections.abc import Callable, Iterable
 from datetime import timedelta
 from typing import Any, Final, NoReturn, TypeVar
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from ..._tasks.owner import Owner
 from ...errors import ServiceError
 from .. import limits as service_limits
@@ -287,6 +285,3 @@ class RedisQueue(Queue[T]):
 
     def __repr__(self) -> str:
         return f"<RedisQueue {self.name!r} at {self._port.address}>"
-
-
-keep_released_names(__name__)

@@ -8,8 +8,6 @@ from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from ..._tasks.owner import Owner
 from ..confirmation import Confirmation
 from ..topics import Subscription, Topic, warn_of_slowness
@@ -121,6 +119,3 @@ class RedisTopic(Topic[T]):
 
     def __repr__(self) -> str:
         return f"<RedisTopic {self.name!r} at {self._port.address}>"
-
-
-keep_released_names(__name__)

@@ -10,7 +10,6 @@ from inspect import isawaitable
 from typing import Any, Final
 
 from isthmus_bridge import cancellation
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.tasks import calls
 
 from ..._base import current
@@ -232,6 +231,3 @@ def _refuse_inside(write: Call[Any]) -> None:
             "this stream runs inside the task that reads it, because that task has waited for something else "
             "while its worker had no slot to lend. Start the stream after that wait"
         )
-
-
-keep_released_names(__name__)

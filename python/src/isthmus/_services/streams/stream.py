@@ -11,7 +11,6 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.values import neutral
 
 from ..._base.interrupts import raise_if_from_handler
@@ -273,6 +272,3 @@ def _check(options: TaskOptions, engine: Engine) -> None:
         raise ValueError("the items of a stream are not cached: say cache=False")
     if options.has_engine:
         raise ValueError(f"a stream runs only on the cluster's own workers, not on {options.backend!r}")
-
-
-keep_released_names(__name__)

@@ -11,8 +11,6 @@ from contextlib import suppress
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Protocol
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 from ..._base import limits
 from ..._values.outcomes import Output, RawOutcome, decode
 from ...errors import IsthmusError
@@ -198,6 +196,3 @@ def _write(name: str, text: str, stream: Any) -> None:
     except (OSError, ValueError):
         # The stream was closed by the program, or its reader has ended. A `print` in a thread would fail too.
         return
-
-
-keep_released_names(__name__)

@@ -25,7 +25,7 @@ from ..submitter import Submitter
 
 T = TypeVar("T")
 
-_CLASS_BY_VALUE: Final = b"isthmus_bridge.classes"
+_CLASS_BY_VALUE: Final = b"isthmus_bridge.pickles.classes"
 
 
 def put(submitter: Submitter, value: T, options: OptionSet) -> Future[T]:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 
 class RestartReport(NamedTuple):
     """The result of `Client.restart_all_executors`."""
@@ -20,6 +18,3 @@ class RestartReport(NamedTuple):
     silent: list[str]
     #: The workers that cannot restart executors, because they stand for an engine or run an older release.
     skipped: list[str]
-
-
-keep_released_names(__name__)

@@ -17,7 +17,6 @@ from types import FrameType, ModuleType
 from typing import Any, Final
 
 from isthmus_bridge.base.after_import import after_import
-from isthmus_bridge.base.released_names import keep_released_names
 
 from ..._base.folder import FolderWatch
 from ..._session.threads.engine import Engine
@@ -143,6 +142,3 @@ def _level_of_user() -> int:
     while frame is not None and frame.f_code.co_filename.startswith(_PACKAGE):
         level, frame = level + 1, frame.f_back
     return level
-
-
-keep_released_names(__name__)

@@ -51,7 +51,7 @@ class Tie:
 
     def call(self, function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[Any, Any, Any]:
         """What to pickle."""
-        self._is_rays = type(function).__module__ == "isthmus_bridge.tied.ray_calls"
+        self._is_rays = type(function).__module__ == "isthmus_bridge.engines.ray.calls"
         if not self._is_rays:
             return function, args, kwargs
         from ..._engines.ray.handles import remote_call

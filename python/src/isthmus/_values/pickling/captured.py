@@ -25,7 +25,6 @@ from operator import attrgetter, is_
 from typing import Any, Final
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import lazy_annotations as lazy
 from isthmus_bridge.pickles.by_value import has_usual_state, is_importable
 
@@ -58,7 +57,7 @@ _LEAVES_BY_NAME: Final = frozenset(
         *("pathlib.PosixPath", "pathlib.PurePosixPath"),
         *("pathlib._local.PosixPath", "pathlib._local.PurePosixPath"),
         *("logging.Logger", "numpy.ufunc", "numpy._ArrayFunctionDispatcher", "_abc._abc_data"),
-        *(f"isthmus_bridge.instruments.{kind}" for kind in ("Counter", "Gauge", "Histogram", "Timer")),
+        *(f"isthmus_bridge.tasks.instruments.{kind}" for kind in ("Counter", "Gauge", "Histogram", "Timer")),
         *("isthmus.options.TaskOptions", "isthmus.options.SwiftFunction"),
         *("_thread.lock", "_thread.RLock", "_thread._local", "annotationlib.ForwardRef"),
         *("_collections._tuplegetter", "collections._tuplegetter", "dataclasses._DataclassParams"),
@@ -80,7 +79,7 @@ _PARTS_BY_NAME: Final = {
     "functools.cached_property": attrgetter("func", "attrname"),
     "functools._lru_cache_wrapper": attrgetter("__wrapped__", "__dict__"),
     "dataclasses.Field": attrgetter("name", "type", "default", "default_factory", "metadata", "_field_type"),
-    "isthmus_bridge.graphs.Listing": attrgetter("function"),
+    "isthmus_bridge.tasks.graphs.Listing": attrgetter("function"),
 }
 
 
@@ -461,6 +460,3 @@ def _may_assign(code: types.CodeType, names: frozenset[str]) -> bool:
             return True
     inner = (one for one in code.co_consts if isinstance(one, types.CodeType))
     return any(_may_assign(one, names & frozenset(one.co_freevars)) for one in inner)
-
-
-keep_released_names(__name__)

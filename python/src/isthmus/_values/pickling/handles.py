@@ -13,7 +13,6 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import arrays
 
 from ...errors import IsthmusError
@@ -96,6 +95,3 @@ def _reducers() -> dict[Any, Callable[[Any], Any]]:
 
 
 arrays.more_reducers.append(_reducers)
-
-
-keep_released_names(__name__)
