@@ -470,7 +470,7 @@ def test_stored_requests_are_installed(machines, url, name):
     assert found == {"tax": "1.0 public", "lib": "2.0 public", "small": "1 public"}
 
 
-def test_only_a_mere_list_has_the_version_that_earlier_workers_accept(machines):
+def test_only_a_mere_list_has_the_version_that_stored_keys_contain(machines):
     machines.write({"pyproject.toml": project("shop")})
     assert request(["b  # why", "a"], None) == request(["a", "b"], None)
     assert json.loads(request(["a"], None))["version"] == 1

@@ -49,7 +49,9 @@ def test_packages_are_inherited(plain):
 
 
 def test_the_inherited_code_ends_with_its_client(plain):
-    sessions = "str(len(__import__('sys').modules['isthmus_bridge.runtime.shipping.sessions'].tenants.by_session))"
+    sessions = (
+        "str(len(__import__('sys').modules['isthmus_bridge.runtime.shipping.sessions'].tenants.by_session))"
+    )
     with isthmus.Client(plain.address, env={"MARK": "1"}) as staying:
         with isthmus.Client(plain.address, env={"MARK": "1"}) as client:
             assert int(below(client, sessions, depth=1)) > 0

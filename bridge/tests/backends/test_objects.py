@@ -89,7 +89,7 @@ def _own_worker(engine: Engine, cluster: Cluster, monkeypatch: pytest.MonkeyPatc
 
 @pytest.mark.engines("celery")
 @pytest.mark.usefixtures("_own_worker")
-def test_what_celery_cannot_take_runs_as_in_earlier_releases(plain: Client, shop: Any) -> None:
+def test_what_celery_cannot_take_runs_as_a_plain_function(plain: Client, shop: Any) -> None:
     for view in (plain.options(cache=True), plain.options(concurrency=2, mode="thread")):
         with pytest.warns(RuntimeWarning, match="only the body .* cache and concurrency"):
             assert view.submit(shop.add, 1, 2).result(SECONDS) == 3

@@ -42,6 +42,8 @@ class Fake(types.ModuleType):
 
     def again(self) -> None: ...
 
+    def loaded(self, _: bytes) -> None: ...
+
     def value(self, data: bytes) -> None:
         self.finish(0, 0, "", ((0, 1, data, ()),))
 

@@ -41,7 +41,7 @@ def test_large_and_cyclic_fields_leave_room_for_small_ones() -> None:
     assert further[FIELDS_MAX:] == [(f"and {1005 - 2 * FIELDS_MAX} more", ...)]
 
 
-def test_a_pickled_failure_has_the_fields_of_earlier_releases() -> None:
+def test_a_pickled_failure_has_the_fields_of_stored_ones() -> None:
     stored = b"\x80\x02cisthmus_bridge.errors\nFailure\n(NVKeyError\nVa\nVb\n)t\x81."
     assert pickle.loads(stored) == Failure(None, "KeyError", "a", "b")
     failure = describe(KeyError(1))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import pickle
 import sqlite3
 import subprocess
 from collections.abc import Callable
@@ -136,13 +135,9 @@ def test_a_variable_counts_and_is_not_stored(monkeypatch: pytest.MonkeyPatch) ->
     assert inputs.checked(entry) == "the variable SHOP_REGION"
 
 
-def test_version_1_is_read_and_is_a_miss_for_older_releases(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_version_1_is_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     digest = b"ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
     stored = b'\0inputs 1 [["file", "a", "%s"], ["names", "b", null]]\nN.' % digest
     monkeypatch.chdir(tmp_path)
     Path("a").write_text("abc")
     assert inputs.checked(Entry(stored)) == Entry(b"N.")
-    with pytest.raises(pickle.UnpicklingError):
-        pickle.loads(stored)

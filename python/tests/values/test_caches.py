@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import pickle
 import sys
 import types
 from collections.abc import Iterator
@@ -12,7 +11,6 @@ import pytest
 
 from isthmus import Client
 from isthmus_bridge.base.limits import CACHES_KEPT_MAX
-from isthmus_bridge.pickles import by_value
 
 PROGRAM = """
 import functools, os
@@ -177,13 +175,3 @@ def test_caches_that_nothing_refers_to_are_bounded(program: dict) -> None:
     first = results(program, "client.submit(closure(locals_[0], i))", 1)
     results(program, "client.submit(closure(loader({'offset': 0}), i))", CACHES_KEPT_MAX)
     assert results(program, "client.submit(closure(locals_[0], i))", 1) != first
-
-
-def test_an_executor_of_an_earlier_release_can_load_it(
-    program: dict, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    data = by_value.dumps(program["load"], is_owner=True)
-    assert b"isthmus_bridge.pickles.caches" not in data
-    lru_cache = functools.lru_cache
-    monkeypatch.setattr(by_value, "_cached", lambda function, parameters: lru_cache(**parameters)(function))
-    assert pickle.loads(data)()[0] == 0

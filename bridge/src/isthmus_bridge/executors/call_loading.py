@@ -17,9 +17,6 @@ if TYPE_CHECKING:
 
 __all__ = ["load_again", "load_call"]
 
-# An executable that was built from older sources lacks it.
-_report_loaded = getattr(_isthmus, "loaded", None)
-
 
 def load_call(
     functions: calls.Functions,
@@ -37,8 +34,8 @@ def load_call(
         )
     finally:
         # The rate of a job counts from here. The arguments of a first call may import modules too.
-        if is_first and _report_loaded:
-            _report_loaded(struct.pack(">QQ", session, function))
+        if is_first:
+            _isthmus.loaded(struct.pack(">QQ", session, function))
     if loading.found:
         functions.share()
     return call if function else carried, args, kwargs

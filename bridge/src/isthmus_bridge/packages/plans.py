@@ -66,9 +66,8 @@ def of(request: bytes) -> Plan:
     """Raises `PackagesError`."""
     asked = json.loads(request)
     if asked["version"] == 1:
+        # Stored jobs may have a project in this form.
         names = {"project": "pyproject.toml", "lock": "uv.lock"}
         files = {name: asked.pop(key) for key, name in names.items() if key in asked}
         asked |= {"files": files, "is_project": bool(files)}
-    elif asked["version"] != 2:
-        raise PackagesError("the client is of a later release: upgrade the worker")
     return Plan(**asked)

@@ -44,7 +44,7 @@ def arrange():
     # Our `sitecustomize` is still there if another one has hidden it.
     sys.path[:] = [one for one in sys.path if not is_startup(one)]
     reorder()
-    # The copy in an environment of an earlier release would move that folder too.
+    # Built environments outlast an upgrade, and an old copy of this file would move that folder too.
     last, folders = _listed(VARIABLE), _listed("PYTHONPATH")
     os.environ[VARIABLE] = os.pathsep.join(last)
     if set(last) & set(folders):

@@ -16,7 +16,7 @@ class Plan(NamedTuple):
     classes: tuple[type, ...]
     """Those that it reaches and that are sent by value."""
     store: Any
-    """A directory, the pickled handle of a cache, or an `AtUrl`, which older workers fail to load."""
+    """A directory, the pickled handle of a cache, or an `AtUrl`."""
     is_whole_task: bool
     """False in a chunk of `map`, whose calls share an outcome."""
     needs_coroutine: bool

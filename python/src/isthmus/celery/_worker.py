@@ -103,17 +103,10 @@ class Worker:
         trace.setup_worker_optimizations(app, hostname)
         signals.celeryd_init.send(sender=hostname, instance=self, conf=app.conf, options={})
         signals.worker_init.send(sender=self)
-        redirects, real = (
-            (app.conf.worker_redirect_stdouts, app.conf.worker_redirect_stdouts_level),
-            sys.stdout,
-        )
+        redirects = app.conf.worker_redirect_stdouts, app.conf.worker_redirect_stdouts_level
         app.log.setup(
             settings["loglevel"], settings["logfile"], *redirects, colorize=False, hostname=hostname
         )
-        # Celery's stream lacks these, and tasks that were written for earlier releases may use them.
-        for name in ("buffer", "encoding", "errors", "fileno", "reconfigure"):
-            if hasattr(real, name) and not hasattr(sys.stdout, name):
-                setattr(sys.stdout, name, getattr(real, name))
         signals.celeryd_after_setup.send(sender=hostname, instance=self, conf=app.conf)
         app.loader.init_worker_process()
         if "django.db" in sys.modules:

@@ -79,10 +79,6 @@ def _prepare_debugging():
 def _start():
     # type: () -> None
     _order_path()
-    # Drivers before 0.4.0 give this to Ray's workers, which may start after the package was upgraded.
-    start = os.environ.pop("ISTHMUS_START_FOLDER", "")
-    if start and "working_dir_files" not in os.getcwd():
-        os.chdir(start)
     _import_hidden()
     if "ISTHMUS_DRIVER_NOTES" in os.environ and sys.hexversion >= 0x03080000:
         _prepare_debugging()

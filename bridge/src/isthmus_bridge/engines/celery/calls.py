@@ -27,8 +27,8 @@ class Message(NamedTuple):
     def __call__(self, *_: Any, **__: Any) -> Any:
         """Raise `TypeError`: the backend has not taken it."""
         raise TypeError(
-            f"the backend cannot send the signature of {self.signature['task']}: it must be of this release "
-            "of isthmus, and able to import what the signature contains"
+            f"the backend cannot send the signature of {self.signature['task']}: it must be able to "
+            "import what the signature contains"
         )
 
 

@@ -7,10 +7,10 @@ import threading
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from isthmus_bridge.base.released_names import released_name
 from isthmus_bridge.runtime import guests
 from isthmus_bridge.tasks import references
 from isthmus_bridge.tasks.graphs import taken
-from isthmus_bridge.base.released_names import released_name
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -12,7 +12,7 @@ from isthmus_bridge.runtime.shipping.sessions import tenants
 
 __all__ = ["as_sent", "current_folder", "has_working_dir", "located", "portable", "settings_files"]
 
-#: Stands for that folder in a stored result. An earlier release finds no such file, and has a miss.
+#: Stands for that folder in a stored result.
 _FOLDER: Final = "/isthmus-shipped"
 _SETTINGS_FILE: Final = re.compile(rf"{WORKING}/[^/]+\.(cfg|conf|ini|toml|ya?ml)")
 

@@ -36,7 +36,7 @@ PRIORITY: Final = 1_000
 
 
 class _Key(NamedTuple):
-    """The key of a task of a node. Those of earlier releases have no turn and no cluster."""
+    """The key of a task of a node."""
 
     name: str
     #: The resources of the node as JSON. Only rank 0 names any.
@@ -48,7 +48,7 @@ class _Key(NamedTuple):
     @classmethod
     def parse(cls, key: str) -> _Key:
         _, name, place, held = key.split("@", 3)
-        rank, turn, cluster = place.split(".") if "." in place else (place, "0", "")
+        rank, turn, cluster = place.split(".")
         return cls(name, held, int(rank), int(turn), cluster)
 
     def __str__(self) -> str:

@@ -231,11 +231,10 @@ class IsthmusNodes:
                     ray.cancel(call, force=True, recursive=False)
                 await self.note_grant(name, False)
 
-    async def stop(self, name: str) -> bool:
-        """End a node and forget it. Returns whether it was known."""
+    async def stop(self, name: str) -> None:
+        """End a node and forget it."""
         if node := self._nodes.pop(name, None):
             node[1].cancel()
-        return node is not None
 
     async def report(self, cluster: str) -> tuple[list[str], list[str], dict[str, str]]:
         """All living nodes, those of the cluster that wait for room, and why others of it have ended."""

@@ -5,7 +5,6 @@ A node that waits for room makes Ray's own autoscaler add a machine.
 
 from __future__ import annotations
 
-import contextlib
 import logging
 import uuid
 from collections.abc import Mapping
@@ -64,10 +63,7 @@ class RayPool(Pool):
         ray.get(self._owner.start.remote(self.cluster, name, order, self.code.hold_ray_cpus, options))
 
     def stop(self, name: str) -> None:
-        if not ray.get(self._owner.stop.remote(name)):
-            # A node of an earlier release is an actor. Ray raises this for a name that no living one has.
-            with contextlib.suppress(ValueError):
-                ray.kill(ray.get_actor(name))
+        ray.get(self._owner.stop.remote(name))
 
     def names(self) -> list[str]:
         self.lend_cpus(self._is_lending)
@@ -75,7 +71,7 @@ class RayPool(Pool):
         for name, why in ended.items():
             self.note_end(name, " ".join(why.split()))
         self.note_waiting(waiting)
-        return [*living, *(set(ray.util.list_named_actors()) - {LASTING_OWNER})]
+        return list(living)
 
     def lend_cpus(self, is_lending: bool) -> None:
         self._is_lending = is_lending

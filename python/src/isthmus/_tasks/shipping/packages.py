@@ -74,7 +74,7 @@ def request(
     asked["lines"] = [one for one in lines if one not in plain and one != "--refresh"]
     asked["refresh"] = time.time_ns() // 1000 if "--refresh" in lines else 0
     asked = {key: one for key, one in asked.items() if one}
-    # Workers of earlier releases can install a mere list, and cached results have its digest.
+    # A mere list keeps version 1, because the keys of cached results contain the digest of this text.
     asked |= {"version": 2 if asked else 1, "packages": sorted(plain)}
     if unsent := unsent_indexes():
         asked["unsent"] = unsent

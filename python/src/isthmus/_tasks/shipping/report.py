@@ -16,5 +16,5 @@ class RestartReport(NamedTuple):
     actors: int
     #: The workers that have not answered in time. They replace their executors when they are back.
     silent: list[str]
-    #: The workers that cannot restart executors, because they stand for an engine or run an older release.
+    #: The workers that cannot restart executors, because they stand for an engine.
     skipped: list[str]

@@ -157,24 +157,6 @@ def planned(
     return Plan(layouts, node_files, directed, is_undirected or not directed, repeats), known
 
 
-def plan_of(
-    patterns: Sequence[str],
-    options: Options,
-    directed: bool | None,
-    nodes: str | None,
-    repeats: Repeats | None,
-) -> Plan:
-    """`planned` for clients of release 7a726401, which can unpickle neither notes nor tables of nodes."""
-    plan, known = planned(patterns, options, directed, nodes, repeats)
-    if known.table.num_rows:
-        raise ValueError("a table of nodes, or a format that lists them, needs a newer client")
-    layouts, node_files = (
-        tuple(replace(layout, notes=(), file=replace(layout.file, notes=())) for layout in some)
-        for some in (plan.layouts, plan.node_files)
-    )
-    return replace(plan, layouts=layouts, node_files=node_files)
-
-
 def _nodes(
     placed: Sequence[tuple[Layout, Source]], sources: list[Source], given: GivenNodes | None, options: Options
 ) -> tuple[tuple[Layout, ...], NodeTable]:

@@ -32,7 +32,7 @@ def facts(graph: GraphData) -> Facts:
 
 
 def noticed(graph: GraphData) -> tuple[int, tuple[Span, ...]]:
-    """What the tasks that read it have noticed. Clients of earlier releases know no more `Facts`."""
+    """What the tasks that read it have noticed."""
     return graph.repeats, graph.doubts
 
 

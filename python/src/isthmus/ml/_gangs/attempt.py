@@ -67,7 +67,7 @@ class Attempt:
 
     def _probe(self, addresses: list[Address | None]) -> dict[int, str]:
         """Try each rank from each other machine. Libraries would wait at a firewall for half an hour."""
-        # A rank has no address if all are on one machine, or if its worker is of an earlier release.
+        # A rank has no address if all are on one machine.
         known = {index: address for index, address in enumerate(addresses) if address}
         for machine, index in {self._sites[index].machine: index for index in known}.items():
             others = {one: known[one] for one in known if self._sites[one].machine != machine}

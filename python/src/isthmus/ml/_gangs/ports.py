@@ -38,9 +38,7 @@ def listen(host: str) -> socket.socket:
         raise
     if named and listener.getsockname()[1] not in _numbers(named):
         listener.close()
-        raise ClusterError(
-            f"{where} cannot keep to {_NAMED}={named}: give FIRST-LAST to a worker of this release"
-        )
+        raise ClusterError(f"{where} cannot keep to {_NAMED}={named}: give FIRST-LAST to the worker")
     return listener
 
 

@@ -36,11 +36,13 @@ def run_batch(calls: list[Any], level: int) -> list[Any]:
 
 
 def run_prepared_batch(
-    calls: list[Any], level: int, threads: dict[str, str], initializer: Initializer | None
+    calls: list[Any],
+    level: int,
+    threads: dict[str, str],
+    initializer: Initializer | None,
+    checks_writes: bool,
 ) -> list[Any]:
     """Like `run_batch`, with variables that limit threads, and after the initializer."""
-    checks_writes = writes.VARIABLE in threads
-    threads = {name: count for name, count in threads.items() if name != writes.VARIABLE}
     with _thread_limits({name: count for name, count in threads.items() if os.environ.get(name) != count}):
         if initializer is not None:
             _initialize(*initializer)

@@ -13,7 +13,7 @@ from typing import Any
 import isthmus
 
 from .._output import show_output
-from . import limits, writes
+from . import limits
 from .arguments import SharedArguments, culprit
 from .batch import Initializer, run_batch, run_prepared_batch
 
@@ -80,15 +80,14 @@ class Dispatch:
     def _submit(self, calls: list[Any]) -> Any:
         try:
             calls = self._arguments.in_calls(calls)
-            if self._checks_writes and self._arguments.has_values:
-                variables, initializer = self._preparation or ({}, None)
-                self._preparation = variables | {writes.VARIABLE: "1"}, initializer
-                self._checks_writes = False
-            if self._preparation is None:
+            checks_writes = self._checks_writes and self._arguments.has_values
+            if self._preparation is None and not checks_writes:
                 future = self._view.submit(run_batch, calls, self._level)
             else:
-                preparation = self._arguments.replaced(self._preparation)
-                future = self._view.submit(run_prepared_batch, calls, self._level, *preparation)
+                preparation = self._arguments.replaced(self._preparation or ({}, None))
+                future = self._view.submit(
+                    run_prepared_batch, calls, self._level, *preparation, checks_writes
+                )
         except Exception as error:
             # Raised in the reporting thread, it would leave the caller waiting for ever.
             return _failed(error)

@@ -19,8 +19,6 @@ from isthmus_bridge.runtime import guests
 
 from . import limits
 
-#: Asks for the check among the variables of a batch. A worker of an earlier release merely sets it.
-VARIABLE: Final = "ISTHMUS_JOBLIB_CHECKS_WRITES"
 #: They have no arrays, or their attributes lead to the whole program.
 _LEAVES: Final = (int, float, str, bytes, type(None), type, types.ModuleType, types.FrameType)
 #: The last byte of an entry of /proc/self/pagemap has the flags: present, swapped, and page of a file.
