@@ -22,6 +22,7 @@ MOVED = {
     "isthmus._completion": "isthmus._tasks.completion",
     "isthmus._completion_async": "isthmus._tasks.completion_async",
     "isthmus._current_client": "isthmus._client.current_client",
+    "isthmus._hosting.pool": "isthmus._engines.hosting.pool",
     "isthmus._hyperlink": "isthmus._base.hyperlink",
     "isthmus._link.output": "isthmus._session.link.output",
     "isthmus._memory": "isthmus._tasks.memory",
@@ -122,7 +123,14 @@ class _Finder:
 
     def exec_module(self, module: ModuleType) -> None:
         if module.__name__ in MOVED:
-            vars(module)["__getattr__"] = partial(getattr, import_module(MOVED[module.__name__]))
+            vars(module)["__getattr__"] = partial(_attribute, import_module(MOVED[module.__name__]))
+
+
+def _attribute(module: ModuleType, name: str) -> object:
+    # With a `__file__`, the former module would look like a second copy of today's.
+    if name.startswith("__"):
+        raise AttributeError(name)
+    return getattr(module, name)
 
 
 def install() -> None:

@@ -54,14 +54,16 @@ def _needs_pandas(field: pa.Field) -> bool:
 class RowGroups:
     """Some row groups of a file, as it was when the scene was made."""
 
-    #: Where it may be read.
-    copies: tuple[Copy, ...]
+    path: str
+    stamp: tuple[int, int]
     groups: tuple[int, ...]
     size: int
     #: The columns that stand in the names of its folders, as in `kind=bus/part-0.parquet`.
     constants: dict[str, str]
     #: Whether it has periods or intervals, which Arrow reads as plain numbers until pandas has declared them.
-    needs_pandas: bool
+    needs_pandas: bool = False
+    #: Where it may be read. Stored tasks may have only `path` and `stamp`.
+    copies: tuple[Copy, ...] = ()
 
     def table(self, wanted: Sequence[str] | None, categorical: str | None) -> Any:
         """These columns, or all."""
@@ -70,7 +72,7 @@ class RowGroups:
         if self.needs_pandas:
             with contextlib.suppress(ImportError):
                 importlib.import_module("pandas.core.arrays.arrow.extension_types")
-        with _opened(self.copies, read_dictionary=coded) as file:
+        with _opened(self.copies or [(self.path, self.stamp)], read_dictionary=coded) as file:
             table = file.read_row_groups(self.groups, stored, use_threads=False)
         for name, text in self.constants.items():
             if wanted is None or name in wanted:
@@ -83,6 +85,7 @@ def pieces_of(files: Sequence[Found], wanted: Sequence[Any], rows: int) -> list[
     """The files in pieces of about so many rows. Runs where they are."""
     pieces = []
     for found in files:
+        path, stamp = shown(found.copies[0][0]), found.copies[0][1][:2]
         with _opened(found.copies) as file:
             names, about = file.schema_arrow.names, file.metadata
             needs_pandas = any(map(_needs_pandas, file.schema_arrow))
@@ -100,6 +103,8 @@ def pieces_of(files: Sequence[Found], wanted: Sequence[Any], rows: int) -> list[
                     "and a group is read as a whole. Write it with smaller row groups, or pass its table"
                 )
             if size >= rows or group == about.num_row_groups - 1:
-                pieces.append(RowGroups(found.copies, tuple(groups), size, constants, needs_pandas))
+                pieces.append(
+                    RowGroups(path, stamp, tuple(groups), size, constants, needs_pandas, found.copies)
+                )
                 groups, size = [], 0
     return pieces

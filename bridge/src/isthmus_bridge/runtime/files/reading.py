@@ -113,8 +113,8 @@ def opened(copies: Sequence[Copy]) -> IO[bytes]:
     for path, stamp in copies:
         try:
             now = stamp_of(os.stat(path))
-            # chmod changes the last time, and some mounts renumber their files.
-            if now[:2] == stamp[:2] and (now[2] == stamp[2] or now[3] == stamp[3]):
+            # chmod changes the last time, and some mounts renumber their files. Stored tasks may lack both.
+            if now[:2] == stamp[:2] and (not stamp[2:] or now[2] == stamp[2] or now[3] == stamp[3]):
                 return open(path, "rb")
             cause = _CHANGED
         except OSError as error:

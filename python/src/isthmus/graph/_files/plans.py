@@ -157,6 +157,17 @@ def planned(
     return Plan(layouts, node_files, directed, is_undirected or not directed, repeats), known
 
 
+def plan_of(
+    patterns: Sequence[str],
+    options: Options,
+    directed: bool | None,
+    nodes: str | None,
+    repeats: Repeats | None,
+) -> Plan:
+    """`planned` without the table of nodes. Only stored tasks name it."""
+    return planned(patterns, options, directed, nodes, repeats)[0]
+
+
 def _nodes(
     placed: Sequence[tuple[Layout, Source]], sources: list[Source], given: GivenNodes | None, options: Options
 ) -> tuple[tuple[Layout, ...], NodeTable]:

@@ -19,6 +19,7 @@ import numpy as np
 import pyarrow as pa
 
 from isthmus_bridge.runtime.files.listing import Found, files_of
+from isthmus_bridge.runtime.files.names import shown
 from isthmus_bridge.runtime.files.reading import Copy, is_fetched_whole, opened
 
 from .._notes import Note
@@ -52,7 +53,9 @@ class File:
 
     name: str
     """The path as the user knows it."""
+    path: str
     size: int
+    modified: int
     content: bytes | None = None
     """All of a pipe, which cannot be read twice; or what the file was converted to."""
     compression: str = ""
@@ -67,7 +70,7 @@ class File:
     """What the numbers in its errors count."""
     notes: tuple[Note, ...] = ()
     copies: tuple[Copy, ...] = field(default=(), repr=False)
-    """Where it may be read."""
+    """Where it may be read. Stored tasks may have only `path`, `size` and `modified`."""
 
     @property
     def suffix(self) -> str:
@@ -87,11 +90,12 @@ class File:
 def examine(name: str | Found, encoding: str | None) -> File:
     """Look at the beginning of a file. Its content tells what it is; names are often wrong."""
     found = files_of(name)[0] if isinstance(name, str) else name
+    path, stamp = found.copies[0]
     if found.is_stream:
         content = Path(found.name).read_bytes()
-        file = File(found.name, len(content), content)
+        file = File(found.name, path, len(content), stamp[1], content)
     else:
-        file = File(found.name, found.size, copies=found.copies)
+        file = File(found.name, shown(path), found.size, stamp[1], copies=found.copies)
     with open_raw(file) as raw:
         head = raw.read(_HEAD_BYTES)
     return _examined(file, head, found.inner, encoding)
@@ -138,7 +142,7 @@ def open_raw(file: File) -> IO[bytes]:
     """The bytes of the file. Raises `FileNotShared` if the path leads to none here, or to another one."""
     if file.content is not None:
         return io.BytesIO(file.content)
-    return opened(file.copies)
+    return opened(file.copies or [(file.path, (file.size, file.modified))])
 
 
 @contextlib.contextmanager

@@ -40,7 +40,7 @@ def run_prepared_batch(
     level: int,
     threads: dict[str, str],
     initializer: Initializer | None,
-    checks_writes: bool,
+    checks_writes: bool = False,
 ) -> list[Any]:
     """Like `run_batch`, with variables that limit threads, and after the initializer."""
     with _thread_limits({name: count for name, count in threads.items() if os.environ.get(name) != count}):
