@@ -106,10 +106,10 @@ def test_the_way_to_the_scheduler_and_a_silent_worker(lab):
 def test_clocks_and_versions():
     here = Peer("here", "", python="3.12", version="2", ahead=(0, 0))
     scheduler = Peer("head", "", version="2", ahead=(29.9, 30.1))
-    workers = [Peer("slow", "", python="3.11", version="3", ahead=(25, 31))]
+    workers = [Peer("slow", "", python="3.11", ahead=(25, 31)), Peer("old", "", answers=False)]
     assert [one.details for one in judging.clocks(here, scheduler, workers)] == [["here is 30.0 s behind"]]
     assert [one.details for one in judging.versions(here, scheduler, workers)] == [
-        ["2 on here, head", "3 on slow"],
+        ["2 on here, head", "a release that cannot be examined on old"],
         ["3.12 on here", "3.11 on slow"],
     ]
 

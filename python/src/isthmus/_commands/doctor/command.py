@@ -92,6 +92,10 @@ def _examine(address: str, keys: str | None, seconds: float) -> Iterator[Finding
         return
     try:
         yield Finding("ok", "keys", f"the scheduler at {engine.link.channel.address} accepts this client")
+        if checks.SERVICE not in engine.ledger.services:
+            text = "the scheduler is of an earlier release, so the cluster cannot be examined"
+            yield Finding("problem", "versions", text, "upgrade the scheduler and the workers.")
+            return
         calls = calls_in(engine, checks.SERVICE, is_of_task=False)
         scheduler, workers = gather(calls, seconds)
         here = _here()

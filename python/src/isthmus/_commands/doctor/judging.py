@@ -33,11 +33,11 @@ def presence(workers: list[Peer]) -> Iterator[Finding]:
 
 def versions(here: Peer, scheduler: Peer, workers: list[Peer]) -> Iterator[Finding]:
     """Isthmus, and what decides whether pickles can be read."""
-    own = [one for one in [here, scheduler, *workers] if not one.backend and one.version]
+    own = [one for one in [here, scheduler, *workers] if not one.backend and (one.version or not one.answers)]
     pythons = [one for one in [here, *workers] if one.python]
     subjects = {
         "Isthmus": (
-            grouped((one.version, one.label) for one in own),
+            grouped((one.version or "a release that cannot be examined", one.label) for one in own),
             "install one release everywhere, and restart the scheduler and the workers.",
         ),
         "Python": (
