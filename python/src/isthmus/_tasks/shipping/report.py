@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 
 class RestartReport(NamedTuple):
     """The result of `Client.restart_all_executors`."""
@@ -18,8 +16,5 @@ class RestartReport(NamedTuple):
     actors: int
     #: The workers that have not answered in time. They replace their executors when they are back.
     silent: list[str]
-    #: The workers that cannot restart executors, because they stand for an engine or run an older release.
+    #: The workers that cannot restart executors, because they stand for an engine.
     skipped: list[str]
-
-
-keep_released_names(__name__)

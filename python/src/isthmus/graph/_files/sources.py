@@ -64,7 +64,7 @@ class File:
     """What the numbers in its errors count."""
     notes: tuple[Note, ...] = ()
     copies: tuple[Copy, ...] = field(default=(), repr=False)
-    """Where it may be read. Older clients have only `path`, `size` and `modified`."""
+    """Where it may be read. Stored tasks may have only `path`, `size` and `modified`."""
 
     @property
     def suffix(self) -> str:
