@@ -38,6 +38,9 @@ case ${1:-} in
     cmp -s - "$package/Package.swift" <<<"$manifest" || echo "$manifest" >"$package/Package.swift"
     ;;
 esac
+# Our scripts and tests rely on the folders and the test runner of this build system. Swift 6.4 has another
+# one as its default.
+options+=(--build-system native)
 
 # SwiftPM takes seconds to find that nothing has changed.
 listing() { find "$@" -type f -printf '%p %s %T@\n' 2>/dev/null | LC_ALL=C sort || true; }

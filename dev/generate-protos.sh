@@ -6,10 +6,11 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 command -v protoc >/dev/null || { echo "generate-protos: install protobuf-compiler" >&2; exit 1; }
+build=(swift build --build-system native -c debug)
 for generator in protoc-gen-swift protoc-gen-grpc-swift-2; do
-    swift build -c debug --disable-index-store -debug-info-format none --product "$generator"
+    "${build[@]}" --disable-index-store -debug-info-format none --product "$generator"
 done
-binaries=$(swift build -c debug --show-bin-path)
+binaries=$("${build[@]}" --show-bin-path)
 
 cd Sources/Operations/ControlAPI/Protos
 mapfile -t protos < <(find . -name '*.proto' -printf '%P\n' | LC_ALL=C sort)

@@ -86,7 +86,7 @@ def build(patches: list[Path], *, is_sample: bool) -> tuple[Path, Path]:
     """
     write_package(patches, ["Runner"] if is_sample else ["Runner", *TESTS])
     configuration = "debug" if is_sample else "release"
-    flags = ["-c", configuration, "-debug-info-format", "none"]
+    flags = ["--build-system", "native", "-c", configuration, "-debug-info-format", "none"]
     # A sample is built beside tests with real clocks.
     flags += ["--jobs", "1", "--disable-index-store"] if is_sample else []
     for product in ["Runner"] if is_sample else ["Runner", "isthmusPackageTests"]:

@@ -42,6 +42,15 @@ def test_only_a_change_is_built(builds, change):
     assert builds(change)
 
 
+@pytest.mark.parametrize("words", ["two", "--quick two"])
+def test_the_build_system_is_not_left_to_the_toolchain(builds, tmp_path, words):
+    (tmp_path / "swift").write_text(SWIFT + 'echo "$*" >>commands\n')
+    builds(f"touch Package.swift dev/subset.swift dev/quick.swift; dev/build-products.sh {words}")
+    commands = (tmp_path / "commands").read_text().splitlines()
+    assert len(commands) >= 2
+    assert all("--build-system native" in command for command in commands)
+
+
 def test_a_build_that_failed_is_tried_again(builds):
     assert builds("touch broken Sources/b.swift")
     assert builds()

@@ -157,7 +157,7 @@ def test_a_process_that_a_command_leaves_behind_does_not_hold_the_lock(clones):
 
 
 def test_a_module_whose_sources_are_deleted_cannot_be_imported(tmp_path):
-    clones, build = Clones(tmp_path), "swift build -debug-info-format none"
+    clones, build = Clones(tmp_path), "swift build --build-system native -debug-info-format none"
     clones.commit(
         {
             "Package.swift": MANIFEST.format(
