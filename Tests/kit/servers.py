@@ -15,6 +15,8 @@ from kit.cluster import DEADLINE_SECONDS, RELEASE, children_of
 from kit.needs import VENV
 
 RESOURCES = "isthmus_CEmbedded.resources"
+#: SwiftPM's default is the first up to Swift 6.3, and the second from Swift 6.4 on.
+BUILD_SYSTEMS = ["native", "swiftbuild"]
 
 
 def deploy(folder):

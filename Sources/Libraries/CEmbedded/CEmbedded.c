@@ -2,8 +2,10 @@
 // of ours, and cannot forget one.
 //
 // A constructor would be too early: with static runtimes, it runs before those of Swift and Dispatch. So this
-// takes the place of the function that runs all constructors and then `main`. It is hidden, so in a shared
-// library it does nothing, and clients look for an installation.
+// takes the place of the function that runs all constructors and then `main`.
+//
+// The function is exported, because Swift Build links tests into a shared library of the test runner. In a
+// library that is loaded after libc, it is never called, and clients look for an installation.
 
 #define _GNU_SOURCE
 #include "CEmbedded.h"
@@ -24,7 +26,7 @@ static int first_main(int count, char **arguments, char **environment) {
     return program_main(count, arguments, environment);
 }
 
-__attribute__((visibility("hidden"))) int __libc_start_main(
+int __libc_start_main(
     main_function *main, int count, char **arguments, void *init, void *fini, void *rtld_fini, void *stack) {
     start_function *start = (start_function *)dlsym(RTLD_NEXT, "__libc_start_main");
     if (start == NULL) abort();

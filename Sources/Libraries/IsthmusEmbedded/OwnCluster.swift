@@ -11,8 +11,9 @@ extension Limits {
 
 /// Prepares the start of this program as a cluster.
 enum OwnCluster {
-    /// SwiftPM copies the resources of CEmbedded to this folder beside the program.
-    private static let resourcesName = "isthmus_CEmbedded.resources"
+    /// The folder beside the program that has the resources of CEmbedded, as Swift Build and the native build
+    /// system name it.
+    private static let resourcesNames = ["isthmus_CEmbedded.bundle", "isthmus_CEmbedded.resources"]
 
     static func command(for needs: ClusterCommand.Needs) async throws -> ClusterCommand {
         guard needs.operations.isEmpty else {
@@ -29,29 +30,41 @@ enum OwnCluster {
         } catch {
             throw IsthmusError.connection("the embedded cluster cannot be started: \(error)")
         }
-        let resources = program[...(program.lastIndex(of: "/") ?? program.startIndex)] + resourcesName
-        guard fileExists(resources + "/isthmus_bridge/__init__.py") else {
-            throw IsthmusError.connection(
-                "the Python packages of Isthmus are not in \(resources): copy that folder along with the "
-                    + "program, from the folder that `swift build --show-bin-path` prints")
-        }
+        let resources = try findResources(beside: program)
         guard let python else {
             throw IsthmusError.connection(
                 "there is no python3 on the PATH: install Python 3.10 or later, or give its path as python:")
         }
         if let folder = ProgramBundle.wantedFolder {
             ProgramBundle.make(
-                in: folder, python: python, program: program, resources: String(resources),
-                packages: needs.packages)
+                in: folder, python: python, program: program, resources: resources, packages: needs.packages)
         }
-        var environment = ProgramBundle.environment(for: String(resources))
-        environment[Role.variable] = String(resources)
-        let lent = try await lend(to: python, from: String(resources), needs)
+        var environment = ProgramBundle.environment(for: resources)
+        environment[Role.variable] = resources
+        let lent = try await lend(to: python, from: resources, needs)
         if !lent.isEmpty {
             let others = environmentVariable("PYTHONPATH").flatMap { $0.isEmpty ? nil : [$0] } ?? []
             environment["PYTHONPATH"] = (others + lent).joined(separator: ":")
         }
         return ClusterCommand([program, Role.cluster.rawValue], environment: environment)
+    }
+
+    private static func findResources(beside program: String) throws -> String {
+        let folder = program[...(program.lastIndex(of: "/") ?? program.startIndex)]
+        let candidates = resourcesNames.map { "\(folder)\($0)" }
+        let found = candidates.filter { fileExists($0 + "/isthmus_bridge/__init__.py") }
+        guard let resources = found.first else {
+            throw IsthmusError.connection(
+                "the Python packages of Isthmus are not in \(candidates.joined(separator: " or ")): "
+                    + "copy that folder along with the program, from the folder that "
+                    + "`swift build --show-bin-path` prints")
+        }
+        guard found.count == 1 else {
+            throw IsthmusError.connection(
+                "\(found.joined(separator: " and ")) come from different builds: remove the one that was not "
+                    + "built with this program")
+        }
+        return resources
     }
 
     /// Returns folders with what Isthmus needs and this Python lacks.

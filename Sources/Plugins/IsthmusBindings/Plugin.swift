@@ -6,14 +6,7 @@ import PackagePlugin
 /// The generator is Python, and runs from the sources of this package, so no tool has to be compiled.
 @main
 struct BindingsPlugin: BuildToolPlugin {
-    /// Chooses Python as `PythonChoice` does. It happens in the command, because SwiftPM keeps the commands
-    /// of a plugin when the environment changes.
-    private static let script = """
-        python=${ISTHMUS_PYTHON:-${VIRTUAL_ENV:+$VIRTUAL_ENV/bin/python}}
-        command -v "${python:=python3}" >/dev/null && exec "$python" -B "$@"
-        echo "error: there is no $python: install Python 3.10 to 3.14, or name it in ISTHMUS_PYTHON" >&2
-        exit 1
-        """
+    private let environment = ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty }
 
     func createBuildCommands(context: PluginContext, target: any Target) throws -> [Command] {
         // A manifest cannot give a plugin a condition, as it can give the libraries.
@@ -32,6 +25,7 @@ struct BindingsPlugin: BuildToolPlugin {
                 "IsthmusBindings found no Python file in \(folder.path): put your modules there")
             return nil
         }
+        guard let python = findPython() else { return nil }
         let listed = target.sourceModule.map { Array($0.sourceFiles) } ?? []
         let isResource = listed.contains { $0.type == .resource && $0.url.path == folder.path }
         // SwiftPM warns of files that nothing handles, such as those in `__pycache__`.
@@ -45,10 +39,34 @@ struct BindingsPlugin: BuildToolPlugin {
         let program = bridge.appending(path: "bindings/building/command.py")
         return .buildCommand(
             displayName: "Generating the Python bindings of \(target.name)",
-            executable: URL(filePath: "/bin/sh"),
-            arguments: ["-c", Self.script, "sh", program.path, folder.path] + outputs.map(\.path),
+            executable: URL(filePath: python),
+            arguments: ["-B", program.path, folder.path] + outputs.map(\.path),
+            environment: pythonVariables,
             inputFiles: Set(inputs + others.map(\.url) + generator).sorted { $0.path < $1.path },
             outputFiles: outputs)
+    }
+
+    /// Chooses Python as `PythonChoice` does. A shell script could not, because Swift Build expands the
+    /// variables in the words of a command itself, and without the user's values.
+    private func findPython() -> String? {
+        let active = environment["VIRTUAL_ENV"].map { $0 + "/bin/python" }
+        let name = environment["ISTHMUS_PYTHON"] ?? active ?? "python3"
+        let folders = environment["PATH", default: ""].split(separator: ":")
+        let candidates = name.contains("/") ? [name] : folders.map { "\($0)/\(name)" }
+        guard let python = candidates.first(where: FileManager.default.isExecutableFile) else {
+            Diagnostics.error(
+                "there is no \(name): install Python 3.10 to 3.14, or name it in ISTHMUS_PYTHON")
+            return nil
+        }
+        return python
+    }
+
+    /// What Python needs to start and to find its packages. Swift Build passes on only `PATH` by itself.
+    /// The other variables stay out, because SwiftPM writes these into the build folder.
+    private var pythonVariables: [String: String] {
+        environment.filter { name, _ in
+            name.hasPrefix("PYTHON") || ["HOME", "LD_LIBRARY_PATH", "PYENV_VERSION"].contains(name)
+        }
     }
 
     /// The files that `building/command.py` copies: none from caches, environments and hidden folders.

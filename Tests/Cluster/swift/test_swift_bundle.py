@@ -15,7 +15,8 @@ from kit.servers import RESOURCES, Server, bare_python, deploy, machine, runtime
 
 pytestmark = pytest.mark.xdist_group("bundle")
 
-PROJECT = "Shop_Shop.resources/python"
+#: Swift Build names this folder, and the native build system names `RESOURCES`.
+PROJECT = "Shop_Shop.bundle/python"
 ABOUT = f"{RESOURCES}/isthmus-bundle/bundle.json"
 #: Root may write anywhere, so a mode would not make the folder read-only.
 AS_IN_A_CONTAINER = 'mount --bind -o ro "$1" "$1" && mount --bind -o ro "$HOME" "$HOME" && exec "$1/server"'
@@ -33,6 +34,9 @@ def bundle(tmp_path_factory):
     """Nothing is left of the machine that has made it."""
     builder, folder = tmp_path_factory.mktemp("builder"), tmp_path_factory.mktemp("bundle") / "dist"
     program = deploy(builder / "build")
+    # A clone has such a link after `make demo`.
+    (program.parent / RESOURCES / "isthmus/bin").mkdir()
+    (program.parent / RESOURCES / "isthmus/bin/isthmus").symlink_to("../../../../.build/release/isthmus")
     (project := program.parent / PROJECT).mkdir(parents=True)
     (project / "pyproject.toml").write_text('[project]\nname = "shop"\ndependencies = ["tea"]\n')
     (builder / "pyproject.toml").write_text('[project]\nname = "the-repository"\nversion = "1"\n')

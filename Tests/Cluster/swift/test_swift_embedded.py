@@ -156,6 +156,13 @@ def test_the_error_names_missing_resources(program, tmp_path):
     assert f"{tmp_path}/{RESOURCES}" in failure(alone, tmp_path, machine(tmp_path, sys.executable))
 
 
+def test_the_resources_of_two_build_systems_are_refused(tmp_path):
+    program = deploy(tmp_path / "own")
+    resources = program.parent / RESOURCES
+    resources.with_suffix(".bundle").symlink_to(resources)
+    assert "come from different builds" in failure(program, tmp_path, machine(tmp_path, sys.executable))
+
+
 def test_the_error_names_a_missing_python(program, tmp_path):
     assert "no python3 on the PATH" in failure(program, tmp_path, {"PATH": str(tmp_path)})
     assert "no/python" in failure(program, tmp_path, machine(tmp_path, "no/python"))

@@ -1,10 +1,11 @@
-"""Packages that depend on this one: the article of the DocC catalogue, and examples/search-service.
+"""Packages that depend on this one: the README's server, the DocC article, and examples/search-service.
 
 The long tests build them, and fetch their Python packages and the model as a user's machine does.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -20,12 +21,25 @@ from pathlib import Path
 import pytest
 from kit.cluster import ROOT, children_of, descendants_of, eventually, is_alive, resident_bytes
 from kit.ports import free_port
-from kit.servers import bare_python
+from kit.servers import BUILD_SYSTEMS, bare_python
 
 pytestmark = pytest.mark.xdist_group("swift-packages")
 
 ARTICLE = ROOT / "Sources/Libraries/IsthmusEmbedded/IsthmusEmbedded.docc/GettingStarted.md"
 EXAMPLE = ROOT / "examples/search-service"
+SERVER_TEST = """
+import IsthmusEmbedded
+import Testing
+
+@testable import Shop
+
+@Test func labelsTea() async throws {
+    let python = IsthmusService(.embedded(Shop.self))
+    let model = python.pool(Shop.Model.make(), size: 1)
+    _ = try await python.started()
+    #expect(try await model.predict(text: "tea") == "drink")
+}
+"""
 DOCUMENTS = [
     "A puppy is playing in the garden",
     "Interest rates rose again",
@@ -76,8 +90,8 @@ def new_package(folder):
 def test_a_new_package_gets_its_result_from_swift_run_alone(tmp_path):
     package = new_package(tmp_path)
     done = subprocess.run(
-        ["swift", "run"], cwd=package, env=users_machine(tmp_path), stdout=subprocess.PIPE, text=True,
-        check=True,
+        ["swift", "run", "--build-system", "native"], cwd=package, env=users_machine(tmp_path),
+        stdout=subprocess.PIPE, text=True, check=True,
     )  # fmt: skip
     assert done.stdout.splitlines()[-1] == "3.0 MB"
     compiled = {
@@ -86,6 +100,71 @@ def test_a_new_package_gets_its_result_from_swift_run_alone(tmp_path):
     assert "SchedulerServer.build" in compiled
     assert len(list(package.glob(".build/checkouts/*"))) <= 7
     assert not [name for name in compiled if re.search("GRPC|BoringSSL|NIO|Protobuf", name)]
+
+
+def server_package(folder, port):
+    """The README's server as the quickstart has it, with another port and a test."""
+    section = (ROOT / "docs/quickstart.md").read_text().split("## Serve a model")[1]
+    _, module, program, manifest, *_ = re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)
+    address = f'configuration: .init(address: .hostname("127.0.0.1", port: {port}))'
+    tests = 'package.targets.append(.testTarget(name: "ShopTests", dependencies: ["Shop"]))'
+    files = {
+        "Package.swift": manifest + tests,
+        "Sources/Shop/main.swift": program.replace("router: router,", f"router: router, {address},"),
+        "Sources/Shop/python/shop.py": module,
+        "Tests/ShopTests/ShopTests.swift": SERVER_TEST,
+    }
+    (folder / "isthmus").symlink_to(ROOT)
+    for name, text in files.items():
+        (folder / "Shop" / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / "Shop" / name).write_text(text)
+    return folder / "Shop"
+
+
+def label_of_tea(command, folder, variables, port):
+    """Starts the server, asks it once, and stops it."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+    def answer():
+        assert server.poll() is None
+        with contextlib.suppress(OSError), opener.open(f"http://127.0.0.1:{port}/label/tea") as response:
+            return response.read().decode()
+
+    with subprocess.Popen(command, cwd=folder, env=variables) as server:
+        try:
+            label = eventually(answer, "the server answers", 600)
+            server.terminate()
+            assert server.wait(60) == 0
+        finally:
+            server.kill()
+    return label
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("build_system", BUILD_SYSTEMS)
+def test_the_server_of_the_readme_is_built_started_tested_and_bundled(tmp_path, build_system):
+    port = free_port()
+    package = server_package(tmp_path, port)
+    variables = users_machine(tmp_path)
+    flags = ["--build-system", build_system, "-debug-info-format", "none"]
+
+    def swift(verb, **more):
+        command = ["swift", verb, *flags]
+        return subprocess.check_output(command, cwd=package, env=variables | more, text=True)
+
+    swift("build")
+    assert label_of_tea(["swift", "run", *flags], package, variables, port) == "drink"
+    assert "labelsTea() passed" in swift("test")
+
+    module = package / "Sources/Shop/python/shop.py"
+    module.write_text(module.read_text().replace('"drink"', '"leaf"'))
+    swift("run", ISTHMUS_MAKE_BUNDLE=str(tmp_path / "dist"))
+    (tmp_path / "dist").rename(tmp_path / "app")
+    shutil.rmtree(tmp_path / "packages")
+    # A program of the native build system would otherwise find missing resources in its build folder.
+    package.rename(tmp_path / "gone")
+    assert label_of_tea([tmp_path / "app/Shop"], tmp_path, variables, port) == "leaf"
 
 
 class Search:

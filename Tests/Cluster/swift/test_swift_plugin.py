@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import RELEASE, ROOT
+from kit.servers import BUILD_SYSTEMS
 
 from isthmus_bridge.bindings.building import command
 from isthmus_bridge.executors import suitability
@@ -324,31 +325,36 @@ def user_package(root: Path) -> Path:
 
 
 @pytest.mark.timeout(900)
-def test_a_build_does_only_what_an_edit_of_python_requires(tmp_path):
+@pytest.mark.parametrize("build_system", BUILD_SYSTEMS)
+def test_a_build_does_only_what_an_edit_of_python_requires(tmp_path, build_system):
     package = user_package(tmp_path)
     (package / "Sources/App/Caller.swift").write_text("\nfunc call() { _ = Shop.price(count: 3) }\n")
     python, runs = tmp_path / "python", tmp_path / "runs"
-    python.write_text(f'#!/bin/sh\nprintf . >>{runs}\nexec {sys.executable} -S "$@"\n')
+    python.write_text(f'#!/bin/sh\nprintf "$PYTHONPATH" >>{runs}\nexec {sys.executable} -S "$@"\n')
     python.chmod(0o755)
-    resources = package / ".build/debug/App_App.resources/python"
+    words = ["swift", "build", "--build-system", build_system, "--disable-index-store"]
 
-    def build(**modules):
+    def build(python=python, **modules):
         for name, text in modules.items():
             (package / f"Sources/App/python/{name}.py").write_text(text)
         runs.write_text("")
         done = subprocess.run(
-            ["swift", "build", "--disable-index-store", "-debug-info-format", "none"], cwd=package,
-            env=os.environ | {"ISTHMUS_PYTHON": str(python)}, stdout=subprocess.PIPE,
+            [*words, "-debug-info-format", "none"], cwd=package,
+            env=os.environ | {"ISTHMUS_PYTHON": str(python), "PYTHONPATH": "."}, stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, text=True, check=False,
         )  # fmt: skip
         return done.returncode, len(runs.read_text()), done.stdout
 
     def objects():
-        return {path: path.stat().st_mtime_ns for path in package.glob(".build/debug/App.build/*.o")}
+        return {path: path.stat().st_mtime_ns for path in package.glob(".build/**/*.o")}
 
     status, count, said = build(shop="def price(count: int) -> int: return 1")
     assert (status, count) == (0, 1), said
-    assert "warning" not in said
+    # Swift 6.4 warns of its native build system, and Swift Build of a flag that it gives to the linker.
+    warnings = [line for line in said.splitlines() if "warning" in line]
+    assert not [line for line in warnings if not re.search("--build-system|-rdynamic", line)]
+    products = Path(subprocess.check_output([*words, "--show-bin-path"], cwd=package, text=True).strip())
+    (resources,) = products.glob("App_App.*/python")
     compiled = objects()
     assert compiled
     assert build()[:2] == (0, 0)
@@ -368,6 +374,9 @@ def test_a_build_does_only_what_an_edit_of_python_requires(tmp_path):
     status, _, said = build(shop="\n\ndef price(")
     assert status == 1
     assert f"{package}/Sources/App/python/shop.py:3:10: error: SyntaxError" in said
+    status, _, said = build(python="no-python")
+    assert status == 1
+    assert "there is no no-python: install Python" in said
 
 
 @pytest.fixture

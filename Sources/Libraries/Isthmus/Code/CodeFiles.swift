@@ -77,7 +77,7 @@ struct CodeFiles: Sendable {
         guard let names = try? FileManager.default.contentsOfDirectory(atPath: folder) else {
             throw .invalidOptions(
                 "the folder of Python modules \(folder) cannot be read: copy the folders that end in "
-                    + "`.resources` along with the program")
+                    + "`.bundle` or `.resources` along with the program")
         }
         for name in names {
             guard let other = sources["py_modules/\(name)"] else { continue }

@@ -34,7 +34,12 @@ def _say(_word: str, text: str) -> None:
 
 def _copy(source: Path, target: Path) -> None:
     """Links are followed, because they may lead out of the bundle."""
-    shutil.copytree(source, target, ignore=shutil.ignore_patterns("__pycache__"))
+
+    def left_out(folder: str, names: list[str]) -> list[str]:
+        # In a clone, `isthmus/bin` has a relative link into the build, whose copy leads nowhere.
+        return [name for name in names if name == "__pycache__" or not Path(folder, name).exists()]
+
+    shutil.copytree(source, target, ignore=left_out)
 
 
 def _add_environment(plan: plans.Plan, target: Path) -> dict[str, Any]:
@@ -77,10 +82,15 @@ def _is_script(path: Path) -> bool:
         return file.read(2) == b"#!"
 
 
+def _resource_folders(program: Path) -> list[Path]:
+    """Swift Build gives them the first suffix, and SwiftPM's native build system the second."""
+    return [*program.parent.glob("*.bundle"), *program.parent.glob("*.resources")]
+
+
 def _fill(folder: Path, program: Path, plan: plans.Plan | None) -> None:
     folder.mkdir()
     shutil.copy(program, folder)
-    for resources in program.parent.glob("*.resources"):
+    for resources in _resource_folders(program):
         _copy(resources, folder / resources.name)
     packages = folder / bundle.FOLDER.relative_to(program.parent)
     cloudpickle = importlib.util.find_spec("cloudpickle")
@@ -101,7 +111,7 @@ def _make(program: Path, folder: Path, request: bytes) -> None:
         raise plans.PackagesError(f"{program} is in a bundle already: run the program of the build folder")
     if os.path.lexists(folder) and (not folder.is_dir() or any(folder.iterdir())):
         raise plans.PackagesError(f"{folder} exists: remove it, or name another folder")
-    if any(folder.is_relative_to(one) for one in program.parent.glob("*.resources")):
+    if any(folder.is_relative_to(one) for one in _resource_folders(program)):
         raise plans.PackagesError(f"{folder} is in the resources that it would contain: name another folder")
     plan = plans.of(request) if request else None
     if fetched := essentials.fetch(needs_uv=plan is not None):
