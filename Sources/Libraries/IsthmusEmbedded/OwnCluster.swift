@@ -33,7 +33,7 @@ enum OwnCluster {
         let resources = try findResources(beside: program)
         guard let python else {
             throw IsthmusError.connection(
-                "there is no python3 on the PATH: install Python 3.10 or later, or give its path as python:")
+                "there is no python3 on the PATH: install Python 3.10 to 3.14, or give its path as python:")
         }
         if let folder = ProgramBundle.wantedFolder {
             ProgramBundle.make(

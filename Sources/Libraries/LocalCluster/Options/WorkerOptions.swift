@@ -240,6 +240,7 @@ package struct WorkerOptions: ParsableArguments {
     package func configuration(
         scheduler: String, name: String, own: BuiltInExecutor? = nil, library: String? = nil
     ) throws -> WorkerConfiguration {
+        try ChildProcess.requireWatching()
         let interpreter = try python.choose()
         let place =
             try own.map { (executor: $0.command[0], bridge: $0.bridge) }
@@ -320,6 +321,7 @@ package struct WorkerOptions: ParsableArguments {
         }
         var worker =
             try (own?.cluster ?? [executablePath()]) + ["worker"] + (showOutput ? ["--show-output"] : [])
+        worker += LogOptions.optionsOfChild
         // The backend reads it there too, and keeps its engine for so long.
         if let drainTimeout { worker.append("--drain-timeout=\(Double(drainTimeout.nanoseconds) / 1e9)") }
         return try backend.map { address in

@@ -1,5 +1,6 @@
 import Posix
 import TaskModel
+import Wire
 
 /// What the worker found out about a Python environment before it started executors in it.
 struct PythonEnvironment: Sendable {
@@ -35,13 +36,14 @@ struct PythonEnvironment: Sendable {
         }
         let answer = try ask(python, script)
         guard let version = answer["version"], let candidates = answer["libraries"] else {
-            throw WorkerError("\(python) does not answer like CPython; isthmus needs CPython 3.10 or later.")
+            throw WorkerError("\(python) does not answer like CPython; isthmus needs CPython 3.10 to 3.14.")
         }
         guard answer["implementation"] == "cpython" else {
             throw WorkerError("\(python) is \(answer["implementation"] ?? "unknown"); isthmus needs CPython.")
         }
         guard answer["supported"] == "1" else {
-            throw WorkerError("\(python) is Python \(version); isthmus needs Python 3.10 or later.")
+            throw WorkerError(
+                "\(python) is Python \(version), which is not supported: choose one from 3.10 to 3.14.")
         }
         guard answer["free_threaded"] == "0" else {
             throw WorkerError(
@@ -69,6 +71,21 @@ struct PythonEnvironment: Sendable {
         return try ask(python, script)["bridge"]
     }
 
+    /// Why the Isthmus of this environment cannot work with this process; nil if it can, or if there is none.
+    static func protocolMismatch(of python: String) throws(WorkerError) -> String? {
+        let script = """
+            import importlib.util
+            if importlib.util.find_spec("isthmus_bridge"):
+                import isthmus_bridge
+                print("isthmus protocol=%d" % getattr(isthmus_bridge, "PROTOCOL_VERSION", 1))
+            """
+        guard let number = try ask(python, script)["protocol"].flatMap({ UInt64($0) }),
+            number != ProtocolVersion.current
+        else { return nil }
+        return ProtocolVersion.mismatch(
+            "the package isthmus of \(python)", speaks: number, release: nil, own: "this worker")
+    }
+
     private static let script = """
         import sys, sysconfig
         get = sysconfig.get_config_var
@@ -80,7 +97,7 @@ struct PythonEnvironment: Sendable {
         paths = list(dict.fromkeys(f + "/" + n for n in dict.fromkeys(names) for f in folders))
         print("isthmus implementation=" + sys.implementation.name)
         print("isthmus version=" + sys.version.split()[0])
-        print("isthmus supported=" + str(int(sys.version_info >= (3, 10))))
+        print("isthmus supported=" + str(int((3, 10) <= sys.version_info[:2] <= (3, 14))))
         print("isthmus free_threaded=" + str(int(bool(get("Py_GIL_DISABLED")))))
         print("isthmus libraries=" + ":".join(paths))
         """
