@@ -9,7 +9,6 @@ from typing import Final
 
 from isthmus_bridge.base import advice
 from isthmus_bridge.base.exceptions import IsthmusError
-from isthmus_bridge.base.released_names import keep_released_names
 
 __all__ = ["OLDEST", "TooOld", "numbers", "require", "version_of"]
 
@@ -34,6 +33,8 @@ OLDEST: Final = {
     "pyzmq": "25.1",
     "ray": "2.52",
     "redis": "3.5.3",
+    "tomli": "2.4",
+    "tomli-w": "1.2",
     "torch": "2.6",
     "tqdm": "4.64",
     "uv": "0.10",
@@ -81,6 +82,3 @@ def _installed(library: str) -> str:
         return metadata.version(library) or ""
     except metadata.PackageNotFoundError:
         return ""
-
-
-keep_released_names(__name__)

@@ -26,6 +26,7 @@ to no client. Global locks, `threading.local` objects and context variables exis
 
 from __future__ import annotations
 
+import functools
 import io
 import os
 import pickle
@@ -35,7 +36,6 @@ from collections import OrderedDict
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
-from isthmus_bridge.base.released_names import keep_released_names
 from isthmus_bridge.pickles import (
     caches,
     classes,
@@ -47,7 +47,7 @@ from isthmus_bridge.pickles import (
     reducers,
 )
 
-# Pickles name the private ones in this module.
+# Stored pickles name the private ones in this module.
 from isthmus_bridge.pickles.reducers import (  # noqa: F401
     _property,
     _reference,
@@ -75,7 +75,7 @@ class Pickler(reducers.Pickler):
     def _reduced_cache(self, wrapper: Any) -> tuple[Any, ...]:
         parameters: Any = wrapper.cache_parameters()
         if self.is_owner:
-            # As an attribute, because executors of earlier releases pass each item on to `lru_cache`.
+            # Stored pickles have the stamp as an attribute, or have none.
             parameters = OrderedDict(parameters)
             parameters.stamp = self._stamp(wrapper)
         return _cached, (wrapper.__wrapped__, parameters)
@@ -135,12 +135,20 @@ class _StampPickler(_OwnersPickler):
     def reducer_override(self, value: Any) -> Any:
         if value is dependencies.dependency:
             raise pickle.PicklingError("the pickle of a future does not say which one it is")
+        if type(value) is functools.partial:
+            # Its attributes turn from None into an empty dict when they are first read.
+            reduced: Any = value.__reduce__()
+            make, arguments, (*parts, attributes) = reduced
+            return make, arguments, (*parts, attributes or None)
         return super().reducer_override(value)
 
     def _reduced_class(self, kind: type, usual: tuple[Any, ...]) -> tuple[Any, ...]:
         reduced = super()._reduced_class(kind, usual)
         # It appears when the first instance is pickled.
         reduced[2][0].pop("__slotnames__", None)
+        # So do empty annotations when they are first read.
+        if reduced[2][0].get("__annotations__") == {}:
+            del reduced[2][0]["__annotations__"]
         return reduced
 
 
@@ -204,6 +212,3 @@ def dumps(
     pickler.sent_classes = sent_classes
     pickler.dump(value)
     return file.getvalue()
-
-
-keep_released_names(__name__)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 __all__ = ["Plan"]
 
 
@@ -18,7 +16,7 @@ class Plan(NamedTuple):
     classes: tuple[type, ...]
     """Those that it reaches and that are sent by value."""
     store: Any
-    """A directory, the pickled handle of a cache, or an `AtUrl`, which older workers fail to load."""
+    """A directory, the pickled handle of a cache, or an `AtUrl`."""
     is_whole_task: bool
     """False in a chunk of `map`, whose calls share an outcome."""
     needs_coroutine: bool
@@ -32,6 +30,3 @@ class Plan(NamedTuple):
     remarks: bytes = b""
     searching: tuple[Any, ...] = ()
     texts: tuple[str, ...] = ()
-
-
-keep_released_names(__name__)

@@ -62,7 +62,7 @@ class RowGroups:
     constants: dict[str, str]
     #: Whether it has periods or intervals, which Arrow reads as plain numbers until pandas has declared them.
     needs_pandas: bool = False
-    #: Where it may be read. Older clients have only `path` and `stamp`.
+    #: Where it may be read. Stored tasks may have only `path` and `stamp`.
     copies: tuple[Copy, ...] = ()
 
     def table(self, wanted: Sequence[str] | None, categorical: str | None) -> Any:

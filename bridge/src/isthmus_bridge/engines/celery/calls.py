@@ -11,8 +11,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from isthmus_bridge.base.released_names import keep_released_names
-
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -29,8 +27,8 @@ class Message(NamedTuple):
     def __call__(self, *_: Any, **__: Any) -> Any:
         """Raise `TypeError`: the backend has not taken it."""
         raise TypeError(
-            f"the backend cannot send the signature of {self.signature['task']}: it must be of this release "
-            "of isthmus, and able to import what the signature contains"
+            f"the backend cannot send the signature of {self.signature['task']}: it must be able to "
+            "import what the signature contains"
         )
 
 
@@ -62,6 +60,3 @@ def run_bare(tasks: list[Any], signature: Any, /, *args: Any, **kwargs: Any) -> 
     if signature.get("subtask_type"):
         return signature.apply(args, kwargs).get()
     return signature(*args, **kwargs)
-
-
-keep_released_names(__name__)

@@ -164,15 +164,8 @@ def plan_of(
     nodes: str | None,
     repeats: Repeats | None,
 ) -> Plan:
-    """`planned` for clients of release 7a726401, which can unpickle neither notes nor tables of nodes."""
-    plan, known = planned(patterns, options, directed, nodes, repeats)
-    if known.table.num_rows:
-        raise ValueError("a table of nodes, or a format that lists them, needs a newer client")
-    layouts, node_files = (
-        tuple(replace(layout, notes=(), file=replace(layout.file, notes=())) for layout in some)
-        for some in (plan.layouts, plan.node_files)
-    )
-    return replace(plan, layouts=layouts, node_files=node_files)
+    """`planned` without the table of nodes. Only stored tasks name it."""
+    return planned(patterns, options, directed, nodes, repeats)[0]
 
 
 def _nodes(
