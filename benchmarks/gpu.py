@@ -15,7 +15,7 @@ from typing import Any
 
 import numpy as np
 
-from isthmus import Client, Serving
+from isthmus import Client, Serving, TaskView
 
 from .gpu_work import TOKENS, VOCABULARY, Encoder, embed_one, multiply
 from .rows import Row
@@ -65,7 +65,7 @@ def compare_rates(what: str, unit: str, count: int, *contenders: Callable[[], ob
     Row(what, ours, unit, PEER, theirs).report()
 
 
-def run_tasks(executor: Executor, count: int) -> None:
+def run_tasks(executor: Executor | TaskView, count: int) -> None:
     futures = [executor.submit(multiply, MATRIX_SIZE) for _ in range(count)]
     assert all(future.result() == MATRIX_SIZE for future in futures)
 
@@ -76,7 +76,9 @@ def first_use() -> None:
     held: dict[str, int] = {}
     for _ in range(TURNS):
         with cluster() as client, process_pool(1) as pool:
-            for name, executor in {"Isthmus": client.options(resources={"gpu": 1}), PEER: pool}.items():
+            view = client.options(resources={"gpu": 1})
+            executors: dict[str, Executor | TaskView] = {"Isthmus": view, PEER: pool}
+            for name, executor in executors.items():
                 before = device_mebibytes()
                 seconds[name].append(seconds_of(partial(run_tasks, executor, 1)))
                 held[name] = device_mebibytes() - before

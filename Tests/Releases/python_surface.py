@@ -28,7 +28,7 @@ PUBLIC = {
     **LIBRARIES,
     "isthmus.options": "Options",
     "isthmus_bridge.backends.base": "VALUE EXCEPTION CANCELLED LOST TIMED_OUT REFUSED",
-    "isthmus_bridge.backends.celery_task": "",
+    "isthmus_bridge.engines.celery.task": "",
     "isthmus_bridge.backends.futures": "FuturesBackend",
     "isthmus_bridge.backends.grouping": "Group GroupingBackend",
     "isthmus_bridge.backends.loading": "Address",

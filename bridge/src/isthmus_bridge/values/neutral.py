@@ -58,6 +58,10 @@ _NO_KEY_MARKERS = frozenset((*range(0x80, 0xA0), 0xC7, 0xC8, 0xC9, *range(0xD4, 
 _NARROW = range(-(1 << 63), 1 << 64)
 
 
+#: The pickled error of a stored job may have this name.
+WideIntegerError = NeutralError
+
+
 class Packed:
     """A value that is already encoded. `pack` writes it unchanged, but only at the top level."""
 

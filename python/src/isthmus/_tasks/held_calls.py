@@ -459,4 +459,4 @@ def _with_time_left(future: HeldFuture[Any], call: _Call) -> OptionSet:
     if left <= 0:
         words = f"a call did not end within its deadline of {deadline:g} s and was given up"
         raise DeadlineExceeded(with_causes(words, [future]))
-    return OptionSet(replace(options.given, deadline=left), options.unnamed)
+    return OptionSet(replace(options.given, deadline=left))
