@@ -87,8 +87,8 @@ class Client(ClosableView):
 
     With `max_tasks_per_child`, each call of a `map` counts as a task, or each chunk if you give a
     `chunksize`. Actor calls and tasks with `concurrency` are not counted individually. `forward_output`
-    leaves out schedules, served queues and nested tasks. The progress of `packages` goes to standard error,
-    or to the logger `isthmus.packages` at level `INFO` if you set a level on that logger.
+    leaves out jobs, steps, schedules, served queues and nested tasks. The progress of `packages` goes to
+    standard error, or to the logger `isthmus.packages` at level `INFO` if you set a level on that logger.
 
     In an event loop, waiting for futures, messages, locks, counters, events and cache values does not use a
     thread. Other asynchronous requests share a pool of 16 threads. Idle threads exit.
