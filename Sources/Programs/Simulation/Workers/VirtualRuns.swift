@@ -84,7 +84,7 @@ extension VirtualExecutor {
     func take(_ record: ReceivedRecord) throws {
         announce()
         switch record.type {
-        case .greeting, .devices: return
+        case .greeting, .devices, .spareLimit: return
         case .shutdown: return die()
         case .assign: queue.append(.run(try Attempt(record)))
         case .directAttempt: try answer(inquiry: record)

@@ -25,6 +25,7 @@ _SENT = {
     "tasks": "*",
     "tasks/cached": "bytecode tables values",
     "drivers": "limits run_folder written",
+    "executors": "suitability",
     "backends": (
         "base boot capture child hosting kept own_processes process_settings remote sessions variables"
     ),

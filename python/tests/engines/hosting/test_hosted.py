@@ -34,7 +34,7 @@ class Host(engines.Engine):
             "head": ["--num-cpus=4", "--num-gpus=2", "--memory=4000000000"],
             "worker": ["--nworkers=1", "--nthreads=4", "--resources=GPU=2", "--memory-limit=4GB"],
         }
-        super().run(name, *command, *more.get(name, ()), PYTHONPATH=IMPORT_PATH, **environment)
+        super().run(name, *command, *more.get(name, ()), **environment | {"PYTHONPATH": IMPORT_PATH})
 
     def workers(self):
         return running(descendants_of(self.processes[self.worker].pid), b"/isthmus\0worker\0")
