@@ -22,7 +22,7 @@ PAGE = ROOT / "docs/internals/patches.md"
 #: Strings that only look like a private name of a library.
 OTHER_TEXTS = {
     # Parts of Swift's names, and of the names of variables, opcodes, functions and modules.
-    *("_Of_", "_Or_", "_Element", "_Key", "self._module"),
+    *("_Of_", "_Or_", "_Element", "_Key"),
     *("_PROXY", "_BORROW", "_FAST", "_async", "_cython_"),
     # Names of files, and keys in data.
     *("_bundle.pth", "_virtualenv.pth", "_virtualenv.py", "_default", "_is_integer"),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from types import ModuleType
@@ -108,8 +107,18 @@ def released_name(module: str, qualified_name: str = "") -> str:
     return module if "<" in qualified_name else _RELEASED.get(module, module)
 
 
+class _FormerModule(ModuleType):
+    """A module of a former name, which looks its attributes up in the module of today."""
+
+    def __getattr__(self, name: str) -> object:
+        # With a `__file__`, the former module would look like a second copy of today's.
+        if name.startswith("__"):
+            raise AttributeError(name)
+        return getattr(import_module(MOVED[self.__name__]), name)
+
+
 class _Finder:
-    """Supplies a module of a former name, which looks its attributes up in the module of today."""
+    """Supplies the modules and packages of former names."""
 
     def find_spec(self, name: str, *_: object, **__: object) -> ModuleSpec | None:
         # Python first imports the package of a module, which may be gone too.
@@ -118,19 +127,12 @@ class _Finder:
             return ModuleSpec(name, self, is_package=is_former_package)  # type: ignore[arg-type]
         return None
 
-    def create_module(self, _spec: ModuleSpec) -> None:
-        """Python makes an ordinary module."""
+    def create_module(self, spec: ModuleSpec) -> ModuleType | None:
+        """A former package is an ordinary empty module."""
+        return _FormerModule(spec.name) if spec.name in MOVED else None
 
-    def exec_module(self, module: ModuleType) -> None:
-        if module.__name__ in MOVED:
-            vars(module)["__getattr__"] = partial(_attribute, import_module(MOVED[module.__name__]))
-
-
-def _attribute(module: ModuleType, name: str) -> object:
-    # With a `__file__`, the former module would look like a second copy of today's.
-    if name.startswith("__"):
-        raise AttributeError(name)
-    return getattr(module, name)
+    def exec_module(self, _module: ModuleType) -> None:
+        """Neither kind of module has code."""
 
 
 def install() -> None:
