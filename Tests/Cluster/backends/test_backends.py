@@ -18,6 +18,8 @@ import pytest
 from kit.cluster import BINARY, Cluster, children_of, eventually
 from kit.control_stubs import Generated
 
+from isthmus_bridge import PROTOCOL_VERSION
+
 Verb = Callable[..., str]
 NAMES = ("workers", "slots", "running", "state", "tasks_total", "failures_total", "overhead_seconds")
 
@@ -33,7 +35,8 @@ def backends(api: Generated) -> Iterator[tuple[dict[str, tuple[float, ...]], Ver
     metrics: dict[str, tuple[float, ...]] = {}
 
     class Scheduler(api.stubs.ControlServicer):
-        def Status(self, _: Any, __: Any) -> Any:  # noqa: N802 - the name is given by the API
+        def Status(self, _: Any, context: Any) -> Any:  # noqa: N802 - the name is given by the API
+            context.send_initial_metadata([("isthmus-protocol", str(PROTOCOL_VERSION))])
             answer = api.messages.StatusResponse()
             for backend, values in metrics.items():
                 for name, value in zip(NAMES, values, strict=True):

@@ -186,6 +186,7 @@ def test_a_pause_also_holds_the_retries_of_a_job(client, tmp_path):
     eventually(lambda: job.status().task is None, "its task is taken back")
     attempts = job.status().attempt
     assert client.enqueue(abs, -1).result(SECONDS) == 1
+    eventually(lambda: job.status().state == "waiting", "its backoff is over")
     assert {(one.state, one.error) for one in invoices} == {
         ("waiting", "the jobs of job_tasks:invoice are paused")
     }

@@ -164,8 +164,7 @@ def test_a_failure_has_the_words_of_the_resolver_and_can_be_mended(standing, whe
     eventually(lambda: "isthmus: worker worker: + late==3" in capsys.readouterr().err, "progress is shown")
 
 
-def test_a_client_with_an_initializer_knows_by_the_code_that_it_may_go_on(standing, monkeypatch):
-    monkeypatch.setattr("isthmus._values.outcomes._code_by_released_wording", lambda _: "")
+def test_a_client_with_an_initializer_knows_by_the_code_that_it_may_go_on(standing):
     with standing.client(packages=["absent"], initializer=int) as client:
         for _ in range(2):
             future = client.submit(int)

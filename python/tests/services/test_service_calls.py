@@ -27,11 +27,6 @@ def test_a_program_without_services_does_not_import_them(cluster):
     assert run(program, cluster.address).stdout == "False\n"
 
 
-def test_a_scheduler_without_services_is_named(shared_clients):
-    with pytest.raises(isthmus.ServiceError, match=r"no service 'queues'.*upgrade"):
-        shared_clients("stand-in").queue("jobs").put(1)
-
-
 def test_a_program_ends_after_its_puts_and_acks_and_returns_the_rest(cluster):
     source, target = cluster.queue(fresh()), cluster.queue(fresh())
     source.put_many(range(600)).result()

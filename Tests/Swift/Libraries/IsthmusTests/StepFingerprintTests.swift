@@ -1,8 +1,9 @@
 import Isthmus
+import TestTraits
 import Testing
 
 /// Unfinished jobs have these fingerprints in their stored steps.
-@Suite struct StepFingerprintTests {
+@Suite(.clockless) struct StepFingerprintTests {
     private struct Query: Encodable, Sendable {
         var limit: Int?
         var pages = 1...3
