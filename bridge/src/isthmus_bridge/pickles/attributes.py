@@ -15,6 +15,7 @@ from typing import Any, Final
 from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.pickles.marks import Same, data_mark, leaf_mark, mark
 from isthmus_bridge.pickles.namespaces import ABSENT, loading
+from isthmus_bridge.runtime import finalization
 
 __all__ = ["fill"]
 
@@ -82,6 +83,8 @@ def _delete(owner: Any, name: str) -> None:
 
 
 _known: weakref.WeakKeyDictionary[type, _Attributes] = weakref.WeakKeyDictionary()
+# The marks of methods refer to the script's globals.
+finalization.tables.append(_known)
 
 
 def fill(

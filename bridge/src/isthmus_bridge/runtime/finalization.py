@@ -26,7 +26,7 @@ from isthmus_bridge.base import client_features
 from isthmus_bridge.base.limits import EXIT_OVERTIME_SECONDS, EXIT_SECONDS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, MutableMapping
 
 __all__ = [
     "ENDING",
@@ -49,7 +49,7 @@ _VARIABLE: Final = "ISTHMUS_EXIT_TIMEOUT"
 #: A real-time signal that libraries do not use. An exit handler may need SIGALRM.
 _TIMEOUT_SIGNAL: Final = signal.NSIG - 9
 
-tables: Final[list[dict[Any, Any]]] = []
+tables: Final[list[MutableMapping[Any, Any]]] = []
 """Where the bridge keeps objects of users, which are to be finalised like the globals of a script."""
 
 when_announced: Final[list[Callable[[], None]]] = []

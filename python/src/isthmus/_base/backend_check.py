@@ -22,3 +22,6 @@ if _number != PROTOCOL_VERSION:
     raise ImportError(
         mismatch(isthmus_bridge.__path__[0], _number, None, f"the package isthmus of {sys.executable}")
     )
+# A daemon thread can keep this module during Python's exit. Through the package it would keep every table of
+# the bridge, and the objects of tasks in them would be finalised too late.
+del isthmus_bridge
