@@ -125,7 +125,7 @@ class Client: Peer {
             }
             world.note("the client gets the outcome of \(task.id)")
             try take(end, of: task)
-        case .started, .backends, .function, .batchReport: return
+        case .started, .backends, .function, .batchReport, .serviceMessage: return
         case let type: throw WireError("a client gets a record of type \(type)")
         }
     }
