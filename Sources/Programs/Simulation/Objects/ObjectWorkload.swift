@@ -18,6 +18,8 @@ final class ObjectWorkload: Workload {
     private var repeated: [ObjectID] = []
     /// By the life of the worker, and by its clock.
     private var drainDeadlines: [Int: Instant] = [:]
+    /// The lives of the workers that were drained while they had no scheduler.
+    private var drainedAlone: Set<Int> = []
 
     override init(_ world: World) {
         setting = ObjectSetting(
@@ -236,12 +238,18 @@ final class ObjectWorkload: Workload {
             world.count(object: hasDrained ? .drained : .killed)
             let isLate = drainDeadlines[worker.life] ?? .distantFuture <= worker.localNow
             auditor.expect(!isLate || setting.mayLackRoom, "\(worker.name) does not finish its drain")
-            // A draining worker does not wait for a scheduler that it has lost.
-            if hasDrained, !isLate, let link = worker.loop?.link, link.isWelcome, link.isDrainConfirmed {
+            if hasDrained, !isLate, !drainedAlone.contains(worker.life), let link = worker.loop?.link,
+                link.isWelcome, link.isDrainConfirmed
+            {
                 return
             }
             auditor.noteLoss(of: worker.session, worker.store)
-        case .beginsTurn, .neverBegins: return
+        case .beginsTurn:
+            // A drained worker does not wait for a scheduler that it has lost, even if that returns before
+            // the worker's executors have ended.
+            guard drainDeadlines[worker.life] != nil, let loop = worker.loop else { return }
+            if !loop.link.isWelcome, loop.core.attemptCount == 0 { drainedAlone.insert(worker.life) }
+        case .neverBegins: return
         }
     }
 
