@@ -45,7 +45,8 @@ def measure(parts: list[Part], root: Path, *, is_long: bool = False, is_dry: boo
 
 def show_parts() -> None:
     for part in PARTS:
-        note = "" if part.is_usual else " (only by name, or with --long)"
+        rare = " (only by name)" if part.needs_hardware else " (only by name, or with --long)"
+        note = "" if part.is_usual else rare
         print(f"{part.name:16}{part.seconds:4} s  {part.title}{note}")
     print(f"A usual run takes about {sum(part.seconds for part in PARTS if part.is_usual) / 60:.0f} minutes.")
 
@@ -71,7 +72,7 @@ def main() -> None:
         for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             if (ending, signal.getsignal(ending)) != (signal.SIGHUP, signal.SIG_IGN):  # as under `nohup`
                 signal.signal(ending, lambda *_: sys.exit("Stopped. The parts that have ended are recorded."))
-        usual = [part for part in PARTS if part.is_usual or options.long]
+        usual = [part for part in PARTS if part.is_usual or (options.long and not part.needs_hardware)]
         parts = [known[name] for name in options.parts] or usual
         if failed := measure(parts, ROOT, is_long=options.long, is_dry=options.dry):
             sys.exit("\n".join(["", "These failed:", *failed]))

@@ -24,6 +24,8 @@ class Part:
     """The commands of `--long`, if they have more rounds or larger sizes."""
     is_usual: bool = True
     """Whether it runs without being named, and without `--long`."""
+    needs_hardware: bool = False
+    """Whether it is meant for a larger machine, so that even `--long` leaves it out."""
 
     def chosen(self, *, is_long: bool) -> tuple[list[str], int]:
         """The commands of one form, and the seconds after which they are stopped."""
@@ -146,8 +148,10 @@ PARTS = [
     Part("failover", "Failover", 70, ["benchmarks.durability --only failover"]),
     # Its figures change only with the protocol, so a run that is cut short loses least by it.
     Part("gossip", "Gossip", 150, ["benchmarks.gossip"]),
-    Part("cores", "Short tasks on many cores", 200, ["benchmarks.cores"], is_usual=False),
-    Part("gpu", "A GPU", 150, ["benchmarks.gpu"], is_usual=False),
+    Part(
+        "cores", "Short tasks on many cores", 200, ["benchmarks.cores"], is_usual=False, needs_hardware=True
+    ),
+    Part("gpu", "A GPU", 150, ["benchmarks.gpu"], is_usual=False, needs_hardware=True),
     Part("regret", "The choice of a backend", 300, ["benchmarks.regret"], is_usual=False),
     Part("jobs", "Short and waiting jobs", 360, ["benchmarks.jobs"], is_usual=False),
     Part("steps", "Steps of jobs", 240, ["benchmarks.steps"], is_usual=False),
