@@ -3,7 +3,7 @@ import TestTraits
 import Testing
 
 /// Unfinished jobs have these fingerprints in their stored steps.
-@Suite(.clockless) struct StepFingerprintTests {
+@Suite(.exclusive) struct StepFingerprintTests {
     private struct Query: Encodable, Sendable {
         var limit: Int?
         var pages = 1...3
