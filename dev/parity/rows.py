@@ -84,7 +84,7 @@ ROWS: dict[str, list[Row]] = {
         ),
         Row("a state folder", "Client(state)", "Client.makeEmbedded(state)"),
         Row(
-            "time for running jobs at the end",
+            "limit of the wait for jobs at the end",
             "Client(shutdown_grace)",
             "Client.Configuration.Cluster.shutdownGrace",
         ),

@@ -39,7 +39,9 @@ def shared_clients(stand_ins: StandIns) -> Iterator[Callable[[str], Client]]:
 
     def get(kind: str) -> Client:
         if kind not in made:
-            made[kind] = shared(Client(stand_ins.start()) if kind == "stand-in" else Client(slots=2))
+            # Without a grace, closing does not wait for the jobs and messages that tests have left behind.
+            new = Client(stand_ins.start()) if kind == "stand-in" else Client(slots=2, shutdown_grace=0)
+            made[kind] = shared(new)
         return made[kind]
 
     yield get

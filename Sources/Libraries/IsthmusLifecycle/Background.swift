@@ -36,12 +36,6 @@ extension IsthmusService {
                     }
                 }
             } catch is CancellationError {}
-            // The count is only for this warning, so a cluster that has gone must not fail the shutdown.
-            if let left = try? await messages.status(), left.ready + left.delayed > 0 {
-                logger.warning(
-                    "a consumer stops while messages wait; an embedded cluster does not keep them",
-                    metadata: ["queue": "\(queue)", "messages": "\(left.ready + left.delayed)"])
-            }
         }
     }
 }

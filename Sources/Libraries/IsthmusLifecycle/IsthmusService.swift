@@ -11,7 +11,8 @@ internal import Synchronization
 ///
 /// It outlives restarts of the cluster: what was pending fails with `IsthmusError.sessionLost`, and later
 /// calls work. A graceful shutdown waits for the unfinished tasks, and for the running jobs of an embedded
-/// cluster. A cancellation drops them.
+/// cluster. A cancellation drops them. An embedded cluster takes jobs, schedules, messages and batches only
+/// if it has a `state`: a folder, or `":memory:"` if a restart may lose them.
 public final class IsthmusService: Service, ClientProvider {
     /// A group starts all its services at once, so after this time one that has not run is in none.
     private static let unstartedWarningDelay = Duration.seconds(2)
@@ -126,7 +127,7 @@ public final class IsthmusService: Service, ClientProvider {
 
     private func open() async {
         do {
-            let client = try await source.open(logger)
+            let client = try await Client.$isOfServer.withValue(true) { try await source.open(logger) }
             client.logFailures(in: logger)
             opened.resolve(.success(client))
         } catch {

@@ -30,8 +30,11 @@ package struct Assembly {
         var configuration = scheduler.configuration(directory: directory)
         configuration.objects = try store.settings()
         let process = try group(configuration, in: directory, Context())
+        let stateFolder = parts.journalFolder
         try await ServiceRunner(logger: Logger(label: "isthmus")).run(process.services) {
-            try await process.readyLine(slots: nil).text()
+            var line = try await process.readyLine(slots: nil)
+            line.state = stateFolder
+            return try line.text()
         }
     }
 
@@ -83,6 +86,7 @@ package struct Assembly {
         let own: [ServiceGroupConfiguration.ServiceConfiguration] =
             workerService.map { [.init(service: $0, successTerminationBehavior: .ignore)] } ?? []
         let slots = workerConfiguration.slots * (scaledMax ?? 1)
+        let stateFolder = parts.journalFolder
         defer { if isEmbedded { removeDirectory(directory) } }
         func beforeStop() {
             ProcessStop.announce()
@@ -93,6 +97,7 @@ package struct Assembly {
             process.services + own + backendServices, beforeStop: beforeStop
         ) {
             var line = try await process.readyLine(slots: slots)
+            line.state = stateFolder
             // The worker of a standby joins only after a takeover. An embedding client needs a leader.
             if !isEmbedded, try await process.scheduler.control.isStandby(waits: workerService != nil) {
                 line.standby = true
@@ -129,7 +134,7 @@ package struct Assembly {
 
     private func runner(of process: any SchedulerGroup, isEmbedded: Bool) -> ServiceRunner {
         var runner = ServiceRunner(isEmbedded: isEmbedded, logger: Logger(label: "isthmus"))
-        runner.jobGrace = JobGrace(control: process.scheduler.control, stateFolder: parts.journalFolder)
+        runner.program = ProgramRequests(control: process.scheduler.control)
         return runner
     }
 
@@ -147,6 +152,7 @@ package struct Assembly {
         configuration.takeMetrics = collector.take
         parts.apply(to: &configuration)
         configuration.isEmbedded = isEmbedded
+        configuration.comparesValues = true
         configuration.mayRunAtOnce = isEmbedded
         if configuration.askedKeptBytesMax == nil {
             let memory = try StoreOptions.variable("ISTHMUS_SCHEDULER_MEMORY", StoreOptions.memorySize)

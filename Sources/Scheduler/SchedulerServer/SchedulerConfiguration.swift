@@ -19,12 +19,20 @@ package struct SchedulerConfiguration: Sendable {
     /// crash. Only another process can then listen there.
     package var leavesSocket = false
     /// Whether the cluster ends with the program that has started it. The next one has another address, so
-    /// no client returns to it, and a session is stored only if its tasks are meant to outlive its client.
+    /// no client returns to it.
     package var isEmbedded = false
+    /// Whether a value that is computed again has to equal the lost one. Simulated values name their attempt.
+    package var comparesValues = false
+    /// Whether a session is stored although its tasks are not meant to outlive its client.
+    package var storesPlainSessions = true
+    /// Whether it has a worker in its process, and expects none from other machines.
+    package var hasOnlyOwnWorker = false
     /// See `ServiceHost.mayRunAtOnce`. `StateLog` then also delays the entries for which nothing waits.
     package var mayRunAtOnce = false
     /// Whether no job starts before `SchedulerControl.releaseJobs`.
     package var holdsJobs = false
+    /// Whether jobs, schedules, messages and batches are refused, because a restart would lose them.
+    package var lacksState = false
     /// Whether running tasks may be clients with the key of their worker.
     package var givesTasksAccess = true
     /// Maximum number of unfinished tasks, and of their payload bytes, per client.
@@ -75,6 +83,8 @@ package struct SchedulerConfiguration: Sendable {
     package var isWatched = false
     /// Gets the reports of users' metrics that workers pass on. It must return at once.
     package var takeMetrics: @Sendable ([UInt8]) -> Void = { _ in }
+    /// See `Limits.storePatience`; nil for ever. It is set by the service.
+    var storePatience: Interval?
     package var commitBytes = Limits.commitBytes
     /// The time since 1970 at which the monotonic clock was 0. It is set by the service.
     package var clockOrigin = Interval.zero

@@ -127,7 +127,6 @@ final class Shutdown: Part {
         let actors = clients.flatMap { core.tasks(of: $0.handle) }.count { core.actor($0) != nil }
         if unfinished > (ProcessStop.isAnnounced ? actors : 0) {
             logger.warning("scheduler ends with unfinished tasks", metadata: ["tasks": "\(unfinished)"])
-            for client in clients { warnOfDroppedTasks(of: client) }
         }
         if state.isDurable { return handOver(until: now + configuration.stopTimeout, frames: nil) }
         closePassingClients()

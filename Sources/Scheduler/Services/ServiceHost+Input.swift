@@ -43,11 +43,12 @@ extension ServiceHost {
         do throws(ServiceFailure) {
             let call = Call(record, from: caller, to: try service(record.service))
             try check(call)
+            try checkStore(for: call)
             watch(call.owner)
             try call.service.call(call, self)
             if call.isOpen { keep(call) }
         } catch {
-            refuse(record.request, of: caller, error)
+            refuse(record.request, record.verb, of: caller, error)
         }
     }
 
@@ -81,6 +82,7 @@ extension ServiceHost {
                     + "the path or the key of the data instead")
         }
         if call.caller.kind == .guest { try call.checkAsGuest() }
+        if lacksState { try checkState(for: call) }
     }
 
     /// Only calls that wait count, so a caller at the limit can still release what others wait for.
@@ -102,7 +104,7 @@ extension ServiceHost {
         for call in calls { close(call, as: state) }
         for call in calls.sorted(by: { $0.id < $1.id }) {
             call.service.changed(call, self)
-            if let failure { refuse(call.id.request, of: call.caller, failure) }
+            if let failure { refuse(call.id.request, call.verb, of: call.caller, failure) }
         }
     }
 
@@ -203,7 +205,8 @@ extension ServiceHost {
     // MARK: The store
 
     package func restore(_ entry: ServiceEntry) throws(WireError) {
-        if let change = entry.change {
+        if var change = entry.change {
+            if entry.version == 1 { change.name = spellings.first(of: change.name, in: entry.service) }
             guard let service = try? service(entry.service) else {
                 throw WireError(
                     "it has a change of the unknown service \(entry.service); use a newer release")

@@ -38,6 +38,10 @@ package final class ServiceHost {
     /// Whether `runAtOnce` is allowed. It is only where no worker outlives the scheduler: such a worker
     /// could finish a task of which the next leader knows nothing, and which would then run a second time.
     package var mayRunAtOnce = false
+    /// Whether calls are refused that only make sense with a stored state.
+    package var lacksState = false
+    /// Whether the program of an embedded cluster is closing it. Schedules then have no further ticks.
+    package var isClosing = false
     /// What the autoscaler says about the pools that could run a task which waits for a slot.
     package var describePools: (TaskID) -> [String] = { _ in [] }
     /// The same moment as `now`, by a clock that never jumps.
@@ -56,6 +60,7 @@ package final class ServiceHost {
 
     var callers: [SessionID: Caller] = [:]
     var receipts = Receipts()
+    var spellings = StoredSpellings()
     /// The owners that may hold something, by their sessions, and the attempts among them.
     var owners: [SessionID: Set<Owner>] = [:]
     var attempts: [TaskID: Set<Owner>] = [:]
@@ -63,9 +68,11 @@ package final class ServiceHost {
     /// The number of entries that were written, and of those that are stored.
     package private(set) var written: UInt64 = 0
     package var stored: UInt64 = 0
-    private var effects: Deque<(after: UInt64, effect: ServiceEffect)> = []
+    var effects: Deque<(after: UInt64, effect: ServiceEffect, verb: String?)> = []
     /// Those that do not wait for the store.
-    private var promptEffects: Deque<ServiceEffect> = []
+    var promptEffects: Deque<ServiceEffect> = []
+    /// See `Stalls.swift`.
+    var stall: String?
     /// See `Recalls.swift`.
     var recalled: Set<TaskID> = []
     var held: [HeldReplies] = []
@@ -124,7 +131,8 @@ package final class ServiceHost {
     /// Ends a call that only reads.
     package func answer(_ call: Call, _ value: NeutralValue, values: [EncodedValue] = []) {
         close(call, as: .answered)
-        hold(.reply(ServiceReply(request: call.id.request, value: value, values: values), to: call.caller))
+        let reply = ServiceReply(request: call.id.request, value: value, values: values)
+        hold(.reply(reply, to: call.caller), answering: call.verb)
     }
 
     /// Answers the verb `list`, for the name of the call or for all names.
@@ -132,8 +140,8 @@ package final class ServiceHost {
         _ call: Call, names: @autoclosure () -> some Sequence<String>, describe: (String) -> NeutralValue?
     ) throws(ServiceFailure) {
         _ = try call.arguments()
-        let listed = call.name.isEmpty ? Set(names()).sorted().prefix(Limits.listedNamesMax) : [call.name]
-        let value = NeutralValue.array(listed.compactMap(describe))
+        let listed = call.name.isEmpty ? Set(names().map(\.exact)).sorted() : [call.name.exact]
+        let value = NeutralValue.array(listed.prefix(Limits.listedNamesMax).compactMap { describe($0.text) })
         guard ((try? NeutralEncoding(value))?.count ?? .max) <= Limits.serviceValueBytesMax else {
             throw ServiceFailure(.limit, "the list is too long for one reply; ask for one name")
         }
@@ -153,16 +161,11 @@ package final class ServiceHost {
 
     package func fail(_ call: Call, _ failure: ServiceFailure) {
         close(call, as: .answered)
-        refuse(call.id.request, of: call.caller, failure)
+        refuse(call.id.request, call.verb, of: call.caller, failure)
     }
 
-    func refuse(_ request: UInt64, of caller: Caller, _ failure: ServiceFailure) {
-        let value = NeutralValue(pairs: [
-            "code": .string(failure.code.rawValue), "message": .string(failure.message),
-        ])
-        var reply = ServiceReply(request: request, value: value)
-        reply.isError = true
-        hold(.reply(reply, to: caller))
+    func refuse(_ request: UInt64, _ verb: String, of caller: Caller, _ failure: ServiceFailure) {
+        hold(.reply(failure.reply(to: request), to: caller), answering: verb)
     }
 
     func close(_ call: Call, as state: Call.State) {
@@ -236,17 +239,18 @@ package final class ServiceHost {
 
     // MARK: Effects
 
-    func hold(_ effect: ServiceEffect) {
+    /// - Parameter verb: that of the call which this reply ends.
+    func hold(_ effect: ServiceEffect, answering verb: String? = nil) {
         if !held.isEmpty, case .reply(let reply, let caller) = effect,
             let index = held.firstIndex(where: { $0.caller === caller })
         {
-            return held[index].replies.append(reply)
+            return held[index].replies.append((reply, verb))
         }
-        effects.append((written, effect))
+        if !overtakes(effect, answering: verb) { effects.append((written, effect, verb)) }
     }
 
     /// For an effect that depends on no entry, but must not overtake earlier effects.
-    func holdInOrder(_ effect: ServiceEffect) { effects.append((effects.last?.after ?? 0, effect)) }
+    func holdInOrder(_ effect: ServiceEffect) { effects.append((effects.last?.after ?? 0, effect, nil)) }
 
     package var hasEffects: Bool {
         !promptEffects.isEmpty || effects.first.map { $0.after <= stored } ?? false

@@ -1,4 +1,4 @@
-"""An embedded cluster keeps its jobs in a state folder, and lets running ones finish when it ends."""
+"""An embedded cluster keeps its jobs in a state folder."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import sys
 import textwrap
 
 import pytest
-from kit.cluster import DEADLINE_SECONDS, children_of, descendants_of, eventually, is_alive
+from kit.cluster import DEADLINE_SECONDS, descendants_of, eventually, is_alive
 from kit.servers import runtime_folder
 
 import isthmus
@@ -55,9 +55,9 @@ def start(tmp_path, monkeypatch):
         program.communicate()
 
 
-def test_jobs_schedules_queues_and_batches_go_on_at_the_next_start(tmp_path, monkeypatch, caplog):
+def test_jobs_schedules_queues_and_batches_go_on_at_the_next_start(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with isthmus.Client(state="deep/orders", slots=1) as client:
+    with isthmus.Client(state="deep/orders", slots=1, shutdown_grace=0.2) as client:
         done = client.enqueue(pow, 2, 3)
         assert done.result() == 8
         later = client.enqueue(pow, 2, 5, delay=3600)
@@ -66,8 +66,6 @@ def test_jobs_schedules_queues_and_batches_go_on_at_the_next_start(tmp_path, mon
         with client.detached("powers") as batch:
             batch.submit(exec, PROGRAM + "hold()", {})
             batch.submit(pow, 3, 2)
-    assert "0 interrupted after the shutdown grace, 1 waiting" in caplog.text
-    assert f"kept in {tmp_path}/deep/orders" in caplog.text
     (tmp_path / "gate").touch()
     with isthmus.Client(state=tmp_path / "deep/orders", slots=1) as client:
         assert client.job(done.id).result() == 8
@@ -151,36 +149,13 @@ def test_the_folder_passes_to_a_standalone_cluster_and_back(tmp_path):
         assert client.job(back.id).result() == 27
 
 
-@pytest.mark.parametrize("ending", ["client.shutdown()", "client.close()", "pass"])
-def test_the_end_of_a_program_lets_a_running_job_finish_and_starts_no_other(start, tmp_path, ending):
-    program = start(f"""
-        def outlive_session():
-            open("attempts", "w")
-            # A job that is enqueued now is held back, once the cluster is about to stop.
-            while True:
-                status = isthmus.get_client().enqueue(abs, 1).status()
-                time.sleep(0.01)
-                if status.state == "waiting" and status.task is None:
-                    return open("finished", "w").close()
-
-        client = isthmus.Client(slots=2, shutdown_grace=600)
-        client.enqueue(outlive_session)
-        await_attempt()
-        {ending}
-    """)
-    _, errors = program.communicate(timeout=2 * DEADLINE_SECONDS)
-    assert (tmp_path / "finished").exists(), errors
-    assert "0 interrupted after the shutdown grace" in errors
-    assert program.returncode == 0
-
-
-def test_a_job_gets_its_further_steps_during_the_grace(start, tmp_path):
+def test_a_job_gets_its_further_steps_while_the_client_closes(start, tmp_path):
     program = start("""
         def order():
             isthmus.step("first", hold).result()
             isthmus.step("second", os.mkdir, "finished").result()
 
-        with isthmus.Client(slots=1, shutdown_grace=600) as client:
+        with isthmus.Client(slots=1) as client:
             job = client.enqueue(order)
             while "waits for the step" not in (job.status().error or ""):
                 time.sleep(0.01)
@@ -192,66 +167,14 @@ def test_a_job_gets_its_further_steps_during_the_grace(start, tmp_path):
     assert (tmp_path / "finished").exists()
 
 
-def test_the_grace_ends_and_a_warning_counts_what_is_lost(start):
-    program = start("""
-        with isthmus.Client(slots=1, shutdown_grace=0.5) as client:
-            for _ in range(3):
-                client.enqueue(hold)
-            await_attempt()
-    """)
-    _, errors = program.communicate(timeout=DEADLINE_SECONDS)
-    assert "1 interrupted after the shutdown grace, 2 waiting. They are lost" in errors
-
-
-def test_a_warning_counts_the_lost_messages_of_served_queues(start):
-    program = start("""
-        with isthmus.Client(slots=1, shutdown_grace=0) as client:
-            client.queue("unserved").put_many(range(5)).result()
-            client.queue("mail").put_many(range(3)).result()
-            client.queue("mail").serve(lambda _: hold())
-            await_attempt()
-    """)
-    _, errors = program.communicate(timeout=DEADLINE_SECONDS)
-    assert "unfinished messages of served queues: 3. They are lost" in errors
-
-
-@pytest.mark.parametrize("how", ["SIGTERM", "SIGKILL", "SIGTERM to all"])
-def test_the_cluster_of_a_killed_program_says_which_jobs_it_loses(start, how):
-    program = start("""
-        client = isthmus.Client(slots=1)
-        client.enqueue(hold)
-        await_attempt()
-        print(client.enqueue(abs, 1, delay=600).status().state)
-        sys.stdin.read()
-    """)
-    assert program.stdout.readline() == "scheduled\n"
-    if how == "SIGTERM to all":
-        (cluster,) = children_of(program.pid)
-        os.kill(cluster, signal.SIGTERM)
-    program.send_signal(getattr(signal, how.split()[0]))
-    _, errors = program.communicate(timeout=DEADLINE_SECONDS)
-    assert errors.count("unfinished jobs: 1 running, 1 waiting. What it does not finish now is lost") == 1
-
-
-@pytest.mark.parametrize("code", ["isthmus.Client(slots=1)", "isthmus.Client(slots=1, state='orders')"])
-def test_the_cluster_of_a_killed_program_is_silent_if_it_loses_nothing(start, code):
-    program = start(f"""
-        client = {code}
-        client.enqueue(abs, 1).result()
-        if os.path.exists("orders"):
-            client.enqueue(abs, 1, delay=600)
-        os.kill(os.getpid(), 9)
-    """)
-    assert program.communicate(timeout=DEADLINE_SECONDS) == ("", "")
-
-
 def interrupted(start, ending, number=signal.SIGINT):
     """A program that has got this signal, and now waits for its job."""
     program = start(f"""
         import asyncio, contextlib, signal
         signal.signal({number:d}, signal.default_int_handler)
-        client = isthmus.Client(slots=1, shutdown_grace=600, state="orders")
+        client = isthmus.Client(slots=1, state="orders")
         client.enqueue(hold, key="only", keep_key=600)
+        client.enqueue(abs, 1)
         await_attempt()
 
         async def serve():
@@ -266,12 +189,12 @@ def interrupted(start, ending, number=signal.SIGINT):
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupt_lets_a_running_job_finish(start, tmp_path, number):
+def test_an_interrupt_lets_a_running_job_finish_and_starts_no_other(start, tmp_path, number):
     program = interrupted(start, f"with client: signal.raise_signal({number:d})", number)
     (tmp_path / "gate").touch()
-    assert "unfinished jobs" not in program.communicate(timeout=DEADLINE_SECONDS)[1]
-    with isthmus.Client(slots=1, state="orders") as client:
-        assert [(job.state, job.attempt) for job in client.jobs()] == [("succeeded", 1)]
+    program.communicate(timeout=DEADLINE_SECONDS)
+    with isthmus.Client(slots=0, state="orders") as client:
+        assert {(job.state, job.attempt) for job in client.jobs()} == {("succeeded", 1), ("waiting", 0)}
 
 
 @pytest.mark.parametrize(
@@ -282,30 +205,31 @@ def test_an_interrupt_lets_a_running_job_finish(start, tmp_path, number):
         "asyncio.run(serve())",
     ],
 )
-def test_a_second_interrupt_ends_the_grace(start, ending):
+def test_a_second_interrupt_ends_the_wait(start, ending):
     program = interrupted(start, ending)
     program.send_signal(signal.SIGINT)
-    _, errors = program.communicate(timeout=DEADLINE_SECONDS)
-    assert "1 interrupted after the shutdown grace, 0 waiting. They are kept" in errors
+    program.communicate(timeout=DEADLINE_SECONDS)
+    with isthmus.Client(slots=0, state="orders") as client:
+        assert [job.ended for job in client.jobs()] == [None, None]
 
 
-def test_an_interrupt_ends_the_grace_of_an_orderly_end(start):
+def test_an_interrupt_ends_the_wait_of_an_orderly_end(start):
     program = start("""
         import signal
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
-        def interrupt_during_grace(pid):
-            open("attempts", "w")
-            while (status := isthmus.get_client().enqueue(abs, 1).status()).state != "waiting" or status.task:
+        def interrupt(pid):
+            while not os.path.exists("closing"):
                 time.sleep(0.01)
-            os.kill(pid, signal.SIGINT)
-            hold()
+            while True:
+                os.kill(pid, signal.SIGINT)
+                time.sleep(0.5)
 
-        with isthmus.Client(slots=2, shutdown_grace=600) as client:
-            client.enqueue(interrupt_during_grace, os.getpid())
-            await_attempt()
+        with isthmus.Client(slots=1) as client:
+            client.enqueue(interrupt, os.getpid())
+            open("closing", "w")
     """)
-    assert "1 interrupted after the shutdown grace" in program.communicate(timeout=2 * DEADLINE_SECONDS)[1]
+    assert "KeyboardInterrupt" in program.communicate(timeout=DEADLINE_SECONDS)[1]
 
 
 def test_wrong_settings_are_refused(tmp_path):

@@ -17,7 +17,7 @@ import isthmus
 
 @pytest.fixture(scope="module")
 def client():
-    with isthmus.Client(slots=2) as made:
+    with isthmus.Client(slots=2, shutdown_grace=0) as made:
         yield made
 
 
@@ -135,19 +135,3 @@ def test_an_attached_future_answers_for_its_original(cluster, tmp_path):
     assert (first.cancel(), first.running(), second.cancel()) == (False, True, True)
     (tmp_path / "gate").touch()
     owner.shutdown()
-
-
-@pytest.mark.parametrize("is_awaited", [False, True])
-def test_a_cluster_that_ends_warns_of_tasks_that_nobody_has_cancelled(caplog, tmp_path, is_awaited):
-    def parent():
-        child = isthmus.current().submit(gated, tmp_path / "gate")
-        eventually(child.running, "it runs")
-        (tmp_path / "submitted").touch()
-        return child.result() if is_awaited else None
-
-    with isthmus.Client(slots=2) as client:
-        future = client.submit(parent)
-        eventually((tmp_path / "submitted").exists, "it has a child")
-        if is_awaited:
-            future.cancel(running=True)
-    assert ("has dropped unfinished tasks" in caplog.text) is not is_awaited

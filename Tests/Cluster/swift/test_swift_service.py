@@ -13,6 +13,8 @@ from kit.servers import RESOURCES, Server, deploy, machine
 
 pytestmark = pytest.mark.xdist_group("service")
 
+IN_MEMORY = {"STATE": ":memory:"}
+
 
 @pytest.fixture(scope="module")
 def program(tmp_path_factory):
@@ -21,7 +23,7 @@ def program(tmp_path_factory):
 
 @pytest.fixture
 def server(program, tmp_path):
-    with Server(program, tmp_path, machine(tmp_path, sys.executable)) as made:
+    with Server(program, tmp_path, machine(tmp_path, sys.executable) | IN_MEMORY) as made:
         yield made
 
 
@@ -51,7 +53,7 @@ def test_a_graceful_shutdown_waits_for_tasks_but_not_for_actors_and_consumers(se
     assert not any(map(is_alive, processes))
 
 
-def test_a_consumer_finishes_its_message_and_counts_the_rest(server, tmp_path):
+def test_a_consumer_finishes_its_message_and_takes_no_other(server, tmp_path):
     gate = hold(server, tmp_path, "later")
     assert [server.line(), server.ask("later 2")] == ["ok put", "ok put"]
     server.process.send_signal(signal.SIGTERM)
@@ -60,7 +62,6 @@ def test_a_consumer_finishes_its_message_and_counts_the_rest(server, tmp_path):
     gate.touch()
     assert [server.line(), server.line()] == ["handled None", "the server has ended"]
     assert server.status() == 0
-    assert "messages=1" in server.log
 
 
 def test_a_consumer_repeats_a_message_that_has_failed(server, tmp_path):
@@ -78,7 +79,9 @@ def test_a_value_is_made_again_after_a_reset(server):
 
 
 def test_a_wrong_order_of_services_is_named(program, tmp_path):
-    with Server(program, tmp_path, machine(tmp_path, sys.executable) | {"ORDER": "wrong"}) as server:
+    with Server(
+        program, tmp_path, machine(tmp_path, sys.executable) | IN_MEMORY | {"ORDER": "wrong"}
+    ) as server:
         assert is_noted(server, "first")
         server.process.send_signal(signal.SIGTERM)
         # If the consumer is told to stop before it notices, no harm is done.

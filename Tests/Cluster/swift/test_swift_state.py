@@ -76,26 +76,37 @@ def test_jobs_go_on_when_the_server_replaces_its_killed_cluster(start, tmp_path)
         eventually(lambda: server.ask(f"result {job}") == "ok None", "the job has ended")
 
 
-def test_the_cluster_of_a_killed_server_says_which_jobs_it_loses(start, tmp_path):
-    with start(GRACE="600") as server:
-        enqueue(server, HOLD)
-        await_starts(tmp_path, 1)
-        server.process.kill()
-        words = "unfinished jobs: 1 running, 0 waiting. What it does not finish now is lost"
-        eventually(lambda: words in server.log, "the cluster warns")
+def test_a_server_without_state_refuses_what_a_restart_would_lose(start):
+    in_task = "python __import__('isthmus').get_client().enqueue(abs, 1)"
+    with start() as server:
+        for request in ["python-job 1", "schedule night", "note tea", "batch a", "blind-batch b", in_task]:
+            assert re.match('error .*has no state folder.*":memory:"', server.ask(request)), request
+        assert server.ask("count") == "ok 0"
 
 
 @pytest.mark.parametrize("ending", ["SIGTERM", "exit"])
-def test_a_running_job_finishes_when_the_server_ends(start, tmp_path, ending):
-    with start(GRACE="600") as server:
+def test_a_server_in_memory_finishes_its_jobs(start, tmp_path, ending):
+    with start(STATE=":memory:") as server:
+        assert [server.ask("schedule night"), server.ask("batch a")] == ["ok night", "ok a"]
+        for _ in range(5):
+            enqueue(server, HOLD)
+        await_starts(tmp_path, 2)
+        if ending == "exit":
+            server.send("exit now")
+        else:
+            server.process.terminate()
+        (tmp_path / "gate").touch()
+        assert server.status() == 0
+    assert len((tmp_path / "began").read_text()) == 5
+
+
+def test_a_server_with_a_folder_finishes_only_its_running_jobs(start, tmp_path):
+    with start(STATE="orders") as server:
         enqueue(server, f"({HOLD}, open('finished', 'w'))")
         await_starts(tmp_path, 1)
         (address,) = (word for word in read_words(server.cluster) if "/embedded-" in word)
         with isthmus.Client(f"ipc://{address}/scheduler.ipc") as other:
-            if ending == "exit":
-                server.send("exit now")
-            else:
-                server.process.terminate()
+            server.process.terminate()
             eventually(lambda: is_held_back(other.enqueue(abs, 1)), "the cluster starts no further job")
         (tmp_path / "gate").touch()
         assert server.status() == 0
@@ -114,11 +125,11 @@ def is_held_back(job):
 
 
 @pytest.mark.parametrize(("grace", "stop"), [("1", signal.SIGTERM), ("600", signal.SIGINT)])
-def test_the_log_says_what_is_left_after_the_grace_or_a_cancellation(start, tmp_path, grace, stop):
+def test_a_job_stays_in_the_folder_after_the_grace_or_a_cancellation(start, tmp_path, grace, stop):
     with start(GRACE=grace, STATE="orders") as server:
-        enqueue(server, HOLD)
+        job = enqueue(server, HOLD)
         await_starts(tmp_path, 1)
         server.process.send_signal(stop)
         server.status()
-        left = f"1 interrupted after the shutdown grace, 0 waiting. They are kept in {tmp_path}/orders"
-        assert left in server.log
+    with isthmus.Client(state=tmp_path / "orders", slots=0) as client:
+        assert client.job(job).status().ended is None

@@ -133,11 +133,12 @@ def test_the_env_of_a_client_does_not_override_the_assignment(
 ) -> None:
     cluster.scheduler()
     cluster.worker("--gpus", "4,")
-    client = cluster.client(env={"CUDA_VISIBLE_DEVICES": "2,3"})
+    with pytest.raises(isthmus.IsthmusError, match="CUDA_VISIBLE_DEVICES cannot be set"):
+        cluster.client(env={"CUDA_VISIBLE_DEVICES": "2,3"}).submit(abs, 1).result(60)
+    client = cluster.client(env={"CUDA_VISIBLE_DEVICES": ""})
     for gpus, listed in [(0, ""), (1, "4"), (1, "4")]:
         view = client.options(resources={"gpu": gpus})
         assert view.submit(os.getenv, "CUDA_VISIBLE_DEVICES").result(60) == listed
-    assert "CUDA_VISIBLE_DEVICES in env has no effect on workers that offer GPUs" in caplog.text
     show = isthmus.command("printenv", "CUDA_VISIBLE_DEVICES", env={"CUDA_VISIBLE_DEVICES": "2,3"}, text=True)
     for gpus, listed in [(0, "\n"), (1, "4\n")]:
         assert client.options(resources={"gpu": gpus}).submit(show).result(60).stdout == listed

@@ -72,6 +72,10 @@ let evaluator = python.consumer(of: "code", as: String.self) { code in
         return "put"
     case "python-job": return try await client.enqueue(.python("builtins:eval"), "str(\(text))").id
     case "swift-job": return try await client.enqueue(.swift("evaluate"), text).id
+    case "schedule": return try await client.schedule(text, .cron("0 3 * * *"), .python("time:time")).name
+    case "batch", "blind-batch":
+        let batch = try await client.detached(name: text, discardResults: verb != "batch")
+        return try await batch.submit(.python("builtins:str"), text).value
     case "result": return try await client.job(text).result()
     case "exit": exit(0)
     case "reset":

@@ -71,6 +71,8 @@ final class Round: Sendable {
     }
 
     private func serve(_ configuration: Client.Configuration) async throws {
+        var configuration = configuration
+        if configuration.address == nil { configuration.cluster.state = ":memory:" }
         let service = IsthmusService(.init(configuration: configuration))
         let running = Task { try await service.run() }
         let shared = service.perSession { [kind = kinds[0]] in try await kind.make($0, 1_000_000) }

@@ -138,13 +138,9 @@ def test_a_client_is_told_that_tasks_of_celery_lack_its_env(with_env, log):
 
 
 @pytest.mark.engines("celery", "dask", "ray")
-def test_an_env_does_not_override_the_gpu_of_the_engine(with_env, engine, log):
-    view = with_env(CUDA_VISIBLE_DEVICES="2,3", HIP_VISIBLE_DEVICES="2,3")
-    assert "CUDA_VISIBLE_DEVICES in env has no effect on workers that offer GPUs" in log.text
-    for name in ("CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"):
-        assert view.submit(os.getenv, name).result(SECONDS) != "2,3"
-    asking = view if engine.name == "celery" else view.options(resources={"gpu": 1})
-    assert asking.submit(os.getenv, "CUDA_VISIBLE_DEVICES").result(SECONDS) == "0"
+def test_an_env_does_not_override_the_gpu_of_the_engine(with_env):
+    with pytest.raises(Exception, match="CUDA_VISIBLE_DEVICES cannot be set"):
+        with_env(CUDA_VISIBLE_DEVICES="2,3").submit(os.getenv, "CUDA_VISIBLE_DEVICES").result(SECONDS)
 
 
 @pytest.mark.engines("dask", "ray")

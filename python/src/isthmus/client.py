@@ -115,10 +115,9 @@ class Client(ClosableView):
         state: a folder in which the jobs, schedules, queues and batches of the embedded cluster outlive the
             program. It is created if it is missing, and is the same as that of `isthmus up --state`. One
             program at a time can use it. Plain tasks, actors, pools and locks still end with the program.
-        shutdown_grace: how many seconds running jobs may take to finish when the embedded cluster ends, up to
-            a day. No other job starts meanwhile, and a warning says what is left. Ctrl-C ends the wait,
-            unless it has caused it. SIGTERM kills Python at once unless it has a handler; the cluster then
-            says on standard error which jobs it loses. Default: 10.
+            With ":memory:", `shutdown` drops the work that cannot end, instead of raising an error.
+        shutdown_grace: the most seconds that closing waits for the work of the embedded cluster, up to a day.
+            What is unfinished then stays in `state`, or is dropped without an error. Default: no limit.
         initializer: a callable or `swift("name")` that each executor of that language calls once, before its
             first task of this client. If it fails on all workers, the tasks fail with `InitializerFailed`.
         initargs: the arguments of the initializer.
@@ -126,8 +125,8 @@ class Client(ClosableView):
         working_dir: a folder to send to the workers. Tasks run in the copy, and can import from it.
         packages: requirements or requirements files that workers install with uv for this client's tasks.
         project: a `pyproject.toml` whose dependencies the workers install, at the versions in its `uv.lock`.
-        env: environment variables for this client's Python tasks. A worker that offers GPUs ignores
-            `CUDA_VISIBLE_DEVICES` and `HIP_VISIBLE_DEVICES` among them.
+        env: environment variables for this client's Python tasks. On a worker that offers GPUs, these fail
+            if `CUDA_VISIBLE_DEVICES` or `HIP_VISIBLE_DEVICES` among them selects GPUs.
         max_tasks_per_child: after this many tasks of this client, a Python executor is replaced.
         name: the name of this client in listings. If the session is durable, the scheduler keeps its tasks
             and results as a batch with this name, even after the client has ended; see `attach`.
@@ -192,19 +191,21 @@ class Client(ClosableView):
         timeout, lease = _arguments.checked_times(reconnect_timeout, lease)
         _arguments.check_state(state, address)
         grace = _arguments.checked_grace(shutdown_grace, address)
+        is_in_memory = state == _arguments.MEMORY
+        state = None if is_in_memory else state
         _arguments.check_durability(durability, address, has_state=state is not None)
         _arguments.check_renewal(renew_session, address)
         check_text("the name of a client", str(name))
         tenant = tenant_at(address)
         shipment = shipment_of(py_modules, working_dir, env, max_tasks_per_child, tenant, packages, project)
-        if address is not None or backends:
-            _arguments.warn_of_gpu_variables(env)
         cluster, folder = None, None
         loaded = read_keys(keys) if keys is not None else None
         if address is None:
             _import_guard.check("starts a cluster")
             with claiming(state) as claimed:
-                cluster = Cluster(slots, python, swift, backends, autoscale, dashboard, on, claimed, grace)
+                cluster = Cluster(
+                    slots, python, swift, backends, autoscale, dashboard, on, claimed, grace, is_in_memory
+                )
         # The engine takes long to import, so that is done while the cluster starts.
         with during_start(cluster), _importing:
             from ._client.connection import Connection, Settings
@@ -361,19 +362,20 @@ class Client(ClosableView):
         client._use(self._connection.detached(name, discards=discard_results))
         return client
 
-    def attach(self, name: str) -> list[Future[Any]]:
+    def attach(self, name: str, *, skip_missing: bool = False) -> list[Future[Any]]:
         """Return a future for each task of the named batch, in the order of submission.
 
         The futures can be arguments of other tasks. Their `cancel` cancels the task, but Ctrl-C does not.
         A graph has a future for each node that is still kept, and the last one is its result. The `map` of a
         detached client has one for each element, and that of a named client one for each chunk.
-        Raises `UnknownBatch` if there is no such batch.
+        Raises `UnknownBatch` if there is no such batch, and `ServiceError` with the code "missed" if it has
+        dropped results. With `skip_missing`, the list leaves those tasks out instead.
 
         `shutdown` waits for these futures, so use `batches` if you only want to check progress. If the batch
         is that of a lost client, all its large values are fetched or computed again into the scheduler's
         memory.
         """
-        return _batches.attach(self._connection.session(), name)
+        return _batches.attach(self._connection.session(), name, skip_missing=skip_missing)
 
     def batches(self) -> list[_batches.Batch]:
         """The batches that the scheduler keeps, oldest first."""

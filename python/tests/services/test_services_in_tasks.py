@@ -18,7 +18,7 @@ import isthmus
 @pytest.fixture(scope="module")
 def single():
     """A cluster with one slot."""
-    with isthmus.Client(slots=1, swift=RELEASE / "TestFunctions") as client:
+    with isthmus.Client(slots=1, swift=RELEASE / "TestFunctions", shutdown_grace=0) as client:
         yield client
         client.cancel_all(running=True)
 

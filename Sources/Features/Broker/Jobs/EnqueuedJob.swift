@@ -141,6 +141,8 @@ final class EnqueuedJob: Waiting {
     /// Whether it waits for a duration and not for a time, and how far the clock was set back meanwhile.
     var hasDelay = false
     var clockSteps: Microseconds = 0
+    /// The whole length of its latest wait for a time.
+    var askedDelay: Microseconds
     /// Its place in the line of its definition; see `ReadyJobs`.
     var rank: Int64?
 
@@ -154,6 +156,7 @@ final class EnqueuedJob: Waiting {
         rules = new.rules
         due = new.due
         wait = new.due > new.enqueued ? .delay : .notAtAll
+        askedDelay = new.due - new.enqueued
         client = new.client
         arguments = new.arguments
         self.definition = definition

@@ -1,17 +1,21 @@
-// Before an embedded cluster stops, its running jobs may finish. All others wait as if they were paused.
+// The jobs of an embedded cluster that is closed. Either all go on that can, see `AcceptedWork.swift`, or
+// only the running ones do, and the others wait as if they were paused.
 
 import Services
+import TaskModel
 
 /// Which rows get no task. It exists only at the leader.
 struct JobHold {
     var isOfAll = false
     var isStopping = false
     var startsSteps = true
+    /// The jobs whose results are awaited. A running job may be the one that waits.
+    var awaited: Set<String> = []
 
     func applies(to row: EnqueuedJob) -> Bool {
         guard isStopping, !isOfAll else { return isOfAll }
-        // A job that is not idempotent cannot go on in another attempt.
-        if let job = row.step?.job { return !startsSteps && job.definition?.isIdempotent == true }
+        if awaited.contains((row.step?.job ?? row).id) { return false }
+        if let job = row.step?.job { return !startsSteps && job.run == nil }
         return row.steps == nil || !startsSteps
     }
 }
@@ -22,9 +26,9 @@ extension Jobs: StoppableService {
         if !isHeld { state.resumeParked() }
     }
 
-    func prepareToStop(startsSteps: Bool, _ host: ServiceHost) -> JobsAtStop {
-        if !starter.hold.isStopping || starter.hold.startsSteps && !startsSteps {
-            starter.hold.isStopping = true
+    func prepareToStop(startsSteps: Bool, _ host: ServiceHost) -> Bool {
+        if exchange(&starter.hold.awaited, with: awaitedJobs) != awaitedJobs { state.resumeParked() }
+        if !exchange(&starter.hold.isStopping, with: true) {
             starter.hold.startsSteps = startsSteps
             // The latest first, or the slot of each would go to the next.
             for row in state.tasks.values.sorted(by: { $0.number > $1.number })
@@ -34,13 +38,37 @@ extension Jobs: StoppableService {
         }
         // A job whose step has just ended gets its task before it is counted.
         starter.decide(for: self, host)
-        let running = state.tasks.values.map { $0.step?.job ?? $0 }
-        let totals = state.accounts.totals
-        let states: [EnqueuedJob.State] = [.scheduled, .retryable, .waiting, .running]
-        let unfinished = states.reduce(0) { $0 + totals[$1, default: 0] }
-        var jobs = JobsAtStop()
-        jobs.running = Set(running.map(\.number)).count
-        jobs.waiting = unfinished - Set(running.filter { $0.end == nil }.map(\.number)).count
-        return jobs
+        return !state.tasks.isEmpty
+    }
+}
+
+extension Jobs: WorkingService {
+    /// O(jobs) while none has a task.
+    func isAdvancing(_ host: ServiceHost) -> Bool {
+        !state.resumed.isEmpty || state.tasks.values.contains { advances($0, at: host.now) }
+            || state.jobs.values.contains { advances($0, at: host.now) }
+    }
+
+    /// A row that waits for another one does not advance itself.
+    private func advances(_ row: EnqueuedJob, at now: Microseconds) -> Bool {
+        guard row.end == nil, !row.awaitsSteps, !row.isIn(state.parked) else { return false }
+        if row.isRunning { return true }
+        if row.definition?.trouble != nil { return false }
+        if row.run != nil { return true }
+        if now < row.notBefore {
+            return row.askedDelay < Limits.longDelay && row.step?.job.end == nil
+                && !state.isPaused(row.function, at: row.path)
+        }
+        if row.needsPlace { return row.isIn(state.agenda) }
+        guard let rate = row.rate, row.needsTurn else { return true }
+        return rate.period < Limits.longDelay || rate.nextTurn <= now
+    }
+
+    func describeUnfinished(_ host: ServiceHost) -> String? {
+        let jobs = state.jobs.values.filter { $0.end == nil && $0.step == nil }
+        guard let first = jobs.min(by: { $0.number < $1.number }) else { return nil }
+        let why = ["it is \(first.state(at: host.now).rawValue)"] + obstacles(to: first, host)
+        let others = jobs.count > 1 ? " and \(jobs.count - 1) more" : ""
+        return "the job \(first.id) of \(first.path) (\(why.joined(separator: "; ")))\(others)"
     }
 }

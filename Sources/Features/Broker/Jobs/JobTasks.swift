@@ -121,7 +121,8 @@ extension Jobs {
         }
         if repeats(job, after: outcome, host) { return }
         let problem = outcome.problem + Self.verdict(on: job, after: outcome.ending)
-        end(job, as: .failed, problem, keeping: outcome.record, output: outcome.output, host)
+        let type = outcome.errorType ?? "\(outcome.status)"
+        end(job, as: .failed, problem, ofType: type, keeping: outcome.record, output: outcome.output, host)
     }
 
     /// Lets a job whose attempt has failed wait for another one, if it has one left.
@@ -237,12 +238,14 @@ extension Jobs {
         let isOver = wait == .delay && due <= host.now
         record(.wait(isOver ? .notAtAll : wait, until: due, past), of: job, host)
         job.hasDelay = true
+        job.askedDelay = due - host.now
     }
 
     /// - Parameter unkept: an outcome that only those get who wait for it now.
     func end(
-        _ job: EnqueuedJob, as how: EnqueuedJob.State, _ error: String, keeping outcome: [EncodedValue] = [],
-        output: [EncodedValue] = [], answering unkept: [EncodedValue]? = nil, _ host: ServiceHost
+        _ job: EnqueuedJob, as how: EnqueuedJob.State, _ error: String, ofType type: String? = nil,
+        keeping outcome: [EncodedValue] = [], output: [EncodedValue] = [],
+        answering unkept: [EncodedValue]? = nil, _ host: ServiceHost
     ) {
         unfitWorkers[job.id] = nil
         if how == .cancelled, awaitsCancelledSteps(job, host) { return answerWaiting(for: job, host) }
@@ -256,10 +259,12 @@ extension Jobs {
         record(.end(end), of: job, host)
         answerCalls(for: job, host)
         if how == .failed, job.step == nil {
+            // The text of an error may quote the arguments, which no log has.
+            let cause = type.map { ": \($0)" } ?? ""
             host.warn(
                 "job",
-                "the job \(job.id) (\(job.function)) has failed: \(job.error) (further failures in the next "
-                    + "minute are not logged; `isthmus jobs --state failed` lists them)")
+                "the job \(job.id) (\(job.function)) has failed\(cause) (`isthmus jobs --state failed` has "
+                    + "its error, and further failures of the next minute, which are not logged)")
         }
         answerWaiting(for: job, with: unkept, host)
     }

@@ -39,14 +39,15 @@ final class Jobs: TaskFollower {
     let starter: JobStarter
     let scans = JobScans()
     /// The workers that could not load each job since its function was last called. It is not stored.
-    var unfitWorkers: [String: [SessionID]] = [:]
-    private var waiting: [String: OpenCalls] = [:]
+    var unfitWorkers: [ExactName: [SessionID]] = [:]
+    private var waiting: [ExactName: OpenCalls] = [:]
 
     init() {
         room = JobRoom(state)
         starter = JobStarter(state)
     }
 
+    var awaitedJobs: Set<String> { Set(waiting.keys.map(\.text)) }
     var bytes: Int { state.bytes }
     var spareBytes: Int { room.spareBytes }
     var wakeUp: Microseconds { min(starter.wakeUp, room.wakeUp, scans.wakeUp) }
@@ -187,7 +188,9 @@ final class Jobs: TaskFollower {
     }
 
     func answerWaiting(for job: EnqueuedJob, with unkept: [EncodedValue]? = nil, _ host: ServiceHost) {
-        guard job.end != nil || job.hasBegun, let calls = waiting.removeValue(forKey: job.id) else { return }
+        guard job.end != nil || job.hasBegun, let calls = waiting.removeValue(forKey: job.id.exact) else {
+            return
+        }
         for call in calls.cancellations where call.isOpen {
             host.finish(call, .bool(job.end?.state == .cancelled && !job.hasBegun), recording: nil)
         }

@@ -6,7 +6,7 @@ import Services
 import TaskModel
 import Wire
 
-final class Queues: ServingService {
+final class Queues: WorkingService {
     private struct Put {
         let call: Call
         let delay: Microseconds
@@ -17,7 +17,7 @@ final class Queues: ServingService {
     private let state: QueueState
     private let dispatcher: Dispatcher
     /// The puts that wait for room, by their queues.
-    private var waiting: [String: Deque<Put>] = [:]
+    private var waiting: [ExactName: Deque<Put>] = [:]
     private var roomCheck = Microseconds.max
 
     init() {
@@ -27,7 +27,6 @@ final class Queues: ServingService {
 
     var bytes: Int { state.bytes }
     var jobs: [Job] { state.jobs.all }
-    var servedMessages: Int { state.queues.values.reduce(0) { $0 + ($1.job == nil ? 0 : $1.messages.count) } }
     var wakeUp: Microseconds { state.changed.isEmpty ? min(dispatcher.wakeUp, roomCheck) : 0 }
 
     func apply(_ change: Change) throws(WireError) { try state.apply(change) }
@@ -85,6 +84,24 @@ final class Queues: ServingService {
         roomCheck = waiting.isEmpty ? .max : host.now + Limits.roomCheckInterval
         dispatcher.decide(for: self, host)
         state.jobs.closeEnded(host)
+    }
+
+    func isAdvancing(_ host: ServiceHost) -> Bool {
+        state.queues.contains { name, queue in
+            guard queue.job != nil, !queue.isPaused, dispatcher.trouble(of: name.text) == nil else {
+                return false
+            }
+            return queue.taken > 0 || !queue.ready.isEmpty
+                || queue.delayed.unordered.contains { rank in
+                    queue.messages[rank.id].map { $0.due - $0.time < Limits.longDelay } ?? false
+                }
+        }
+    }
+
+    /// The messages of a queue that no function serves are data, which ends with a cluster without state.
+    func describeUnfinished(_ host: ServiceHost) -> String? {
+        let names = state.queues.filter { $1.job != nil && !$1.messages.isEmpty }.keys.map(\.text).sorted()
+        return names.isEmpty ? nil : "messages of the served queue \(names.joined(separator: ", "))"
     }
 
     // MARK: Putting
@@ -146,7 +163,7 @@ final class Queues: ServingService {
     }
 
     private func admitWaiting(_ host: ServiceHost) {
-        for name in waiting.keys.sorted() { admitWaiting(in: name, host) }
+        for name in waiting.keys.sorted() { admitWaiting(in: name.text, host) }
     }
 
     private func admitWaiting(in name: String, _ host: ServiceHost) {
@@ -241,8 +258,8 @@ final class Queues: ServingService {
 
     /// A queue is also listed for its consumers and for its dead letters.
     private var listedNames: [String] {
-        let sources = state.queues.keys.filter { $0.hasSuffix(Queue.deadSuffix) && $0 != Queue.deadSuffix }
-        return Array(state.queues.keys) + Array(waiting.keys) + dispatcher.names
+        let sources = state.queues.names.filter { $0.hasSuffix(Queue.deadSuffix) && $0 != Queue.deadSuffix }
+        return state.queues.names + waiting.names + dispatcher.names
             + sources.map { String($0.dropLast(Queue.deadSuffix.count)) }
     }
 

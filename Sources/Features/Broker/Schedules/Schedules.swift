@@ -19,13 +19,13 @@ import Wire
 
 final class Schedules: HostedService {
     let name = "schedules"
-    private var schedules: [String: Schedule] = [:]
+    private var schedules: [ExactName: Schedule] = [:]
     private var table = JobTable()
     /// The name for which each job was put, and the unfinished runs of all jobs of a name.
     private var names: [SessionID: String] = [:]
-    private var running: [String: Int] = [:]
+    private var running: [ExactName: Int] = [:]
     /// A schedule stays paused when it is put again, as programs do at each start. It has since when.
-    private var paused: [String: Microseconds] = [:]
+    private var paused: [ExactName: Microseconds] = [:]
 
     /// While the time is from the first of these to before the second, `decide` has nothing to do.
     private var earliestTime = Microseconds.min
@@ -51,7 +51,7 @@ final class Schedules: HostedService {
             }
             if call.verb == "run" { try runNow(schedule, call, host) } else { pause(schedule, call, host) }
         case "list":
-            try host.list(call, names: schedules.keys) {
+            try host.list(call, names: schedules.names) {
                 schedules[$0]?.describe($0, running: running[$0] ?? 0, isPaused: paused[$0] != nil)
             }
         default: throw call.unknownVerb
@@ -77,7 +77,7 @@ final class Schedules: HostedService {
     /// Cancels the ticks that have not begun, if the schedule is removed or was paused after them.
     private func dropTicks(of name: String, _ host: ServiceHost) {
         guard let last = schedules[name] == nil ? Microseconds.max : paused[name] else { return }
-        for job in table.all where names[job.session] == name {
+        for job in table.all where names[job.session]?.exact == name.exact {
             for run in job.orderedRuns.reversed() where run.subject <= last {
                 host.recall(task: TaskID(session: job.session, sequence: run.sequence))
             }
@@ -146,8 +146,8 @@ final class Schedules: HostedService {
     func leads(_ host: ServiceHost) {
         for job in table.all { run(job.orderedRuns.map(\.sequence), of: job, host) }
         // The last leader may have stored the request, and ended before its workers had heard of it.
-        for name in running.keys.sorted() { dropTicks(of: name, host) }
-        for (name, schedule) in schedules.sorted(by: { $0.key < $1.key }) {
+        for name in running.keys.sorted() { dropTicks(of: name.text, host) }
+        for (name, schedule) in schedules.byName {
             if let pause = schedule.pause { host.warn("zone of \(name)", "the schedule \(name): \(pause)") }
             let (planned, plannedAt) = (schedule.progress.next, schedule.progress.plannedAt)
             let next = schedule.timing.corrected(planned, plannedAt: plannedAt)
@@ -156,9 +156,10 @@ final class Schedules: HostedService {
     }
 
     func decide(_ host: ServiceHost) {
+        if host.isClosing { return wakeUp = .max }
         guard host.now >= wakeUp || host.now < earliestTime else { return }
         let due = schedules.filter { host.now >= dueTime(of: $1, $0) || host.now < $1.earliestTime }
-        for (name, schedule) in due.sorted(by: { $0.key < $1.key }) {
+        for (name, schedule) in due.byName {
             let (ticks, skipped, next) = schedule.advance(to: host.now, running: running[name] ?? 0)
             // The job is the one in the table, so the change raises this number.
             let first = schedule.job.nextSequence
@@ -170,7 +171,7 @@ final class Schedules: HostedService {
         earliestTime = schedules.values.lazy.map(\.earliestTime).max() ?? .min
     }
 
-    private func dueTime(of schedule: Schedule, _ name: String) -> Microseconds {
+    private func dueTime(of schedule: Schedule, _ name: ExactName) -> Microseconds {
         let waits =
             paused[name] != nil || schedule.pause != nil || schedule.isHeldBack(running: running[name] ?? 0)
         return waits ? .max : schedule.progress.next
@@ -190,7 +191,8 @@ final class Schedules: HostedService {
         case .failed(let why), .notRun(let why):
             let cut = String(String.UnicodeScalarView(why.unicodeScalars.prefix(Limits.reasonCharactersMax)))
             change.texts = ["task \(task) failed: \(cut)"]
-            host.warn("schedule", "a run of the schedule \(name), task \(task), has failed: \(cut)")
+            // The text of an error may quote the arguments, which no log has.
+            host.warn("schedule", "a run of the schedule \(name) has failed; `isthmus schedules` says why")
         }
         host.record(change, of: self)
     }
@@ -205,10 +207,10 @@ final class Schedules: HostedService {
         case "put":
             let schedule = try Schedule(reading: &reader)
             add(schedule.job, name)
-            if let old = schedules.updateValue(schedule, forKey: name) { retire(old.job) }
+            if let old = schedules.updateValue(schedule, forKey: name.exact) { retire(old.job) }
         case "retired": add(try Job(reading: &reader), name)
         case "remove":
-            guard let old = schedules.removeValue(forKey: name) else { throw change.misfit }
+            guard let old = schedules.removeValue(forKey: name.exact) else { throw change.misfit }
             paused[name] = nil
             retire(old.job)
         case "pause": paused[name] = change.numbers.first ?? 0
@@ -271,8 +273,8 @@ final class Schedules: HostedService {
     }
 
     func snapshot(_ write: (Change) -> Void) {
-        for (name, schedule) in schedules.sorted(by: { $0.key < $1.key }) { write(schedule.change(of: name)) }
-        for (name, time) in paused.sorted(by: { $0.key < $1.key }) { write(Change("pause", name, [time])) }
+        for (name, schedule) in schedules.byName { write(schedule.change(of: name)) }
+        for (name, time) in paused.byName { write(Change("pause", name, [time])) }
         for job in table.all {
             guard let name = names[job.session], !job.runs.isEmpty else { continue }
             if job.isRetired {

@@ -9,7 +9,7 @@ import TaskModel
 ///         try await client.submit(.python("math:hypot"), 3.0, 4.0, as: Double.self).value
 ///     }
 ///
-/// - Throws: what `Client(configuration:)` or `body` throws.
+/// - Throws: what `Client(configuration:)`, `Client.run` or `body` throws.
 nonisolated(nonsending) public func withClient<Result>(
     _ configuration: Client.Configuration = .embedded(),
     _ body: (Client) async throws -> Result
@@ -115,30 +115,23 @@ extension Client.Configuration {
     }
 
     private func checkState() throws(IsthmusError) {
-        if let state = cluster.state, state.isEmpty || state.split(separator: "/").first?.last == ":" {
+        if let state = cluster.stateFolder, state.isEmpty || state.split(separator: "/").first?.last == ":" {
             throw .invalidOptions(
                 "state is the path of a folder, not \"\(state)\": for Redis, start `isthmus up --state URL`, "
                     + "and pass its address to Client(connecting:)")
         }
-        if let durability, durability != .memory, durability != .journal || cluster.state == nil {
+        if let durability, durability != .memory, durability != .journal || cluster.stateFolder == nil {
             throw .invalidOptions(
                 "this embedded cluster cannot have the durability \(durability): give it a `state` folder "
                     + "for a journal, or connect to `isthmus up --state DIR` or `--state redis://HOST:PORT`")
         }
-        guard (.zero...Limits.shutdownGraceMax).contains(cluster.shutdownGrace) else {
+        guard (.zero...Limits.shutdownGraceMax).contains(cluster.shutdownGrace ?? .zero) else {
             throw .invalidOptions("shutdownGrace must be between zero and a day")
         }
     }
 
     /// Reads the code, so that a mistake in it is found before a cluster is started.
     fileprivate func settings() throws(IsthmusError) -> ClientSettings {
-        for name in ["CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"]
-        where (address != nil || !cluster.backends.isEmpty) && environment[name] != nil {
-            let text =
-                "\(name) in `environment` has no effect on workers that offer GPUs: each task sees the GPUs "
-                + "that were assigned to it. Ask for them in the option `resources`"
-            (logger ?? Logger(label: "isthmus")).warning("\(text)")
-        }
         let shipment = try Shipment(
             pythonModules, workingDirectory, PythonLogRecord.environment(environment, for: logger),
             maxTasks: maxTasksPerChild, packages: packages, project: project, moduleFolder: moduleFolder)
@@ -159,8 +152,10 @@ extension Client.Configuration {
             python: cluster.python, packages: request,
             operations: operations.filter(\.value).keys.sorted(), logger: logger)
         let command = try await ClusterCommand.find(binary: cluster.binary, for: needs)
+        let isOfServer = Client.isOfServer
         return try await EmbeddedCluster.start { () throws(IsthmusError) in
-            try EmbeddedCluster(command, cluster, holdsJobs: isOfService, logger: logger)
+            try EmbeddedCluster(
+                command, cluster, holdsJobs: isOfService, isOfServer: isOfServer, logger: logger)
         }
     }
 }

@@ -14,6 +14,9 @@ public final class Client: Sendable {
     /// The client of the innermost `Client.run` around this code; nil outside of `run`.
     @TaskLocal public static var current: Client?
 
+    /// Whether an `IsthmusService` is making its client, also through a closure of the program.
+    @TaskLocal package static var isOfServer = false
+
     let lease: SessionLease
     let settings: ClientSettings
     let interpreter = ClientMutex<PythonInterpreter?>(nil)
@@ -51,6 +54,7 @@ public final class Client: Sendable {
         try Task.checkCancellation()
         if let problem { throw problem }
         ClusterMetrics.attach(session)
+        owner?.lease.detached.withLock { $0 = $0.filter { $0() != nil } + [{ [weak session] in session }] }
         if settings.shipment.packages != nil, settings.purpose != .tasks {
             session.followPackages(in: settings.logger)
         }
@@ -192,8 +196,11 @@ public final class Client: Sendable {
     /// - Parameter running: whether to stop running tasks too; false: only those that have not started.
     public func cancelAll(running: Bool = true) { lease.session.cancelAll(running: running) }
 
-    /// Makes this client `Client.current` while `body` runs, then waits until all tasks have ended and
-    /// closes the client. If `body` throws, unfinished tasks are dropped instead.
+    /// Makes this client `Client.current` while `body` runs, and then calls `shutdown`, or `close` if `body`
+    /// has thrown.
+    ///
+    /// - Throws: what `body` throws; `IsthmusError.invalidOptions` if work of an embedded cluster without
+    ///   `state` cannot end.
     nonisolated(nonsending) public func run<Result>(
         _ body: (Client) async throws -> Result
     ) async throws -> Result {
@@ -205,18 +212,19 @@ public final class Client: Sendable {
             throw error
         }
         await shutdown()
+        try lease.cluster?.throwLoss()
         return result
     }
 
     /// Accepts no more tasks, waits until all tasks have ended and their values have arrived, then ends the
-    /// session and an embedded cluster. If the Swift task is cancelled during the wait, unfinished tasks
-    /// are dropped.
+    /// session and an embedded cluster; see `close`. If the Swift task is cancelled during the wait,
+    /// unfinished tasks are dropped.
     ///
     /// A value of more than 1 MiB that was an argument of another task and has not been awaited is not
     /// fetched, and cannot be read afterwards. A detached client only waits until its tasks are accepted.
     ///
     /// - Parameter cancelsPending: whether to cancel tasks that have not started instead of waiting for
-    ///   them.
+    ///   them. An embedded cluster then finishes only its running jobs.
     public func shutdown(cancelsPending: Bool = false) async {
         if !lease.session.isDetached {
             if !cancelsPending { await lease.awaitInterpreters() }
@@ -224,13 +232,19 @@ public final class Client: Sendable {
         } else if cancelsPending {
             cancelAll(running: false)
         }
-        await lease.close()
+        if cancelsPending { lease.cluster?.limitWait(to: .running) }
+        await lease.awaitDetached()
+        await lease.cluster?.awaitWork()
+        // The messages in an embedded cluster end with its client anyway.
+        guard clusterOwner == nil, !cancelsPending else { return await lease.close() }
+        await lease.session.waitingForRoom { [lease] in await lease.close() }
     }
 
-    /// Ends the session at once and stops an embedded cluster. The cluster drops unfinished tasks, which
-    /// end with `IsthmusError.closed` here. Returns when everything has stopped.
+    /// Ends the session at once. The cluster drops unfinished tasks, which end with `IsthmusError.closed`
+    /// here. The tasks of a batch go on in the cluster. A detached client first waits until they are accepted.
     ///
-    /// The running jobs of an embedded cluster first get its `shutdownGrace`.
-    /// The tasks of a batch go on in the cluster. A detached client first waits until they are accepted.
+    /// An embedded cluster then finishes its jobs, batches, served messages and the tasks that ended tasks
+    /// have submitted, unless the Swift task is cancelled. If some cannot end and it has no `state`, an error
+    /// is logged and the program's exit status is 1; `run` and `withClient` throw instead.
     public func close() async { await lease.close() }
 }

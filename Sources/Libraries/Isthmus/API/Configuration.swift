@@ -37,11 +37,15 @@ extension Client {
             /// A folder in which jobs, schedules, queues and batches outlive the program. It is created if it
             /// is missing, and is the same as that of `isthmus up --state`. One program at a time can use it.
             /// Plain tasks, actors, pools and locks still end with the program.
+            ///
+            /// `":memory:"` accepts that they end with the program. With nil, an `IsthmusService` refuses
+            /// them, and it is an error to close a client while some of them cannot end.
             public var state: String?
-            /// How long running jobs may take to finish when the client or the program ends, up to a day. No
-            /// other job starts meanwhile, and a warning says what is left. A cancelled Swift task that
-            /// closes the client does not wait.
-            public var shutdownGrace = Duration.seconds(10)
+            /// The longest that closing waits for the cluster's work, up to a day; nil: no limit. What is
+            /// unfinished then stays in the state folder, or is dropped without an error.
+            public var shutdownGrace: Duration?
+
+            var stateFolder: String? { state == ":memory:" ? nil : state }
         }
 
         /// `ipc:///…/scheduler.ipc` or `tcp://host:port`, as printed by `isthmus up` and `isthmus scheduler`.
@@ -84,8 +88,8 @@ extension Client {
         var moduleFolder: String?
         /// A folder that is sent likewise. Python tasks run in the copy and import from it.
         public var workingDirectory: String?
-        /// Environment variables for this client's Python tasks. A worker that offers GPUs ignores
-        /// `CUDA_VISIBLE_DEVICES` and `HIP_VISIBLE_DEVICES` among them.
+        /// Environment variables for this client's Python tasks. On a worker that offers GPUs, these fail if
+        /// `CUDA_VISIBLE_DEVICES` or `HIP_VISIBLE_DEVICES` among them selects GPUs.
         public var environment: [String: String] = [:]
         /// After this many tasks of this client, a Python executor is replaced.
         public var maxTasksPerChild: Int?

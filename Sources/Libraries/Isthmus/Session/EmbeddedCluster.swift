@@ -1,3 +1,4 @@
+import Dispatch
 import FoundationEssentials
 import Glibc
 import Logging
@@ -12,8 +13,8 @@ extension Limits {
     fileprivate static let durableStartTimeout = Interval.seconds(300)
     /// No service manager waits that long for a program to end.
     static let shutdownGraceMax = Duration.seconds(86_400)
-    /// How soon the wait for running jobs notices a cancellation.
-    fileprivate static let graceLookInterval = Interval.milliseconds(20)
+    /// How soon the wait for accepted work notices a cancellation.
+    fileprivate static let workLookInterval = Interval.milliseconds(20)
     /// How long an embedded cluster may take to end: the time of its executors for their threads and exit
     /// handlers, and 10 s more, within which it ends by force. It does not start with another kind of value.
     fileprivate static var embeddedStopTimeout: Interval {
@@ -24,6 +25,9 @@ extension Limits {
 /// A cluster in a child process, `isthmus up --embedded`. The child exits when its standard input closes,
 /// so it ends with this process, however this process ends.
 final class EmbeddedCluster: Sendable {
+    /// The work that closing waits for, from the most to the least; see `ProgramRequests` of the cluster.
+    enum Work: UInt8 { case all, running, none }
+
     private struct Child: ~Copyable {
         /// The child's standard input and output.
         var stream: FileDescriptor?
@@ -32,8 +36,8 @@ final class EmbeddedCluster: Sendable {
         var endDescriptor: Int32 = -1
         var log: ClusterLog?
         var logReader: OSThread?
-        /// Whether the child can be asked to finish its jobs, and has not been yet.
-        var finishesJobs = false
+        /// When the `shutdownGrace` is over; nil until the first wait for accepted work.
+        var graceEnd: Instant?
         var holdsJobs = false
     }
 
@@ -43,8 +47,6 @@ final class EmbeddedCluster: Sendable {
         let environment: [String]
         let timeout: Interval
         let logger: Logger?
-        /// Whether its jobs end with it, so that it has to warn if this process is killed.
-        let losesJobs: Bool
     }
 
     private struct Reference {
@@ -53,13 +55,18 @@ final class EmbeddedCluster: Sendable {
 
     /// The clusters of this process, for a program that ends without closing its clients.
     private static let all: ClientMutex<[Reference]> = {
-        atexit { EmbeddedCluster.finishJobsAtExit() }
+        atexit { EmbeddedCluster.finishWorkAtExit() }
         return ClientMutex([])
     }()
 
+    /// The work that clusters have lost, by their addresses, unless a call has thrown that.
+    private static let losses = ClientMutex<[String: String]>([:])
+
     private let launch: Launch
-    private let grace: Interval
-    private let isHurried = Atomic(false)
+    private let grace: Interval?
+    /// Whether the program has chosen neither a state folder nor memory.
+    private let lacksState: Bool
+    private let awaitedWork = Atomic(Work.all.rawValue)
     private let state: ClientMutex<EmbeddedState?>
     private let child: ClientMutex<Child>
     let address: String
@@ -78,11 +85,13 @@ final class EmbeddedCluster: Sendable {
 
     /// Starts the child and blocks until it is ready. Its log goes to `logger`, or to standard error.
     /// - Parameter holdsJobs: whether a cluster with a state folder starts no job before `releaseJobs`.
+    /// - Parameter isOfServer: whether the program is meant to be started again.
     init(
-        _ command: ClusterCommand, _ wanted: Client.Configuration.Cluster, holdsJobs: Bool, logger: Logger?
+        _ command: ClusterCommand, _ wanted: Client.Configuration.Cluster, holdsJobs: Bool, isOfServer: Bool,
+        logger: Logger?
     ) throws(IsthmusError) {
         let directory = Self.newDirectory()
-        let state = try wanted.state.map(EmbeddedState.init(claiming:))
+        let state = try wanted.stateFolder.map(EmbeddedState.init(claiming:))
         let (engine, swiftExecutable) = (wanted.on, wanted.swiftExecutable)
         var arguments = command.words + ["up", "--embedded", "--directory", directory]
         if let slots = wanted.slots { arguments += ["--slots", String(slots)] }
@@ -91,6 +100,7 @@ final class EmbeddedCluster: Sendable {
         }
         if let engine { arguments.append("--on=\(engine)") }
         if let state { arguments += ["--state", state.path] }
+        if isOfServer, wanted.state == nil { arguments.append("--lacks-state") }
         if wanted.dashboard { arguments.append("--dashboard") }
         if let python = wanted.python { arguments += ["--python", python] }
         if let swiftExecutable { arguments += ["--swift", swiftExecutable] }
@@ -108,9 +118,9 @@ final class EmbeddedCluster: Sendable {
         launch = Launch(
             arguments: arguments,
             environment: swiftExecutable == nil ? environment : OwnExecutor.marking(environment),
-            timeout: state == nil ? timeout : Limits.durableStartTimeout, logger: logger,
-            losesJobs: state == nil)
-        grace = .milliseconds(Int64(wanted.shutdownGrace / .milliseconds(1)))
+            timeout: state == nil ? timeout : Limits.durableStartTimeout, logger: logger)
+        grace = wanted.shutdownGrace.map { .milliseconds(Int64($0 / .milliseconds(1))) }
+        lacksState = wanted.state == nil
         self.state = ClientMutex(state)
         var started = Child()
         var first = launch
@@ -119,6 +129,8 @@ final class EmbeddedCluster: Sendable {
         started.holdsJobs = holdsJobs && state != nil
         (address, control, dashboardURL) = (ready.address, ready.control, ready.dashboard ?? "")
         child = ClientMutex(started)
+        // Its backlog goes on after the restart, and must not hold up a deployment.
+        if isOfServer, state != nil { limitWait(to: .running) }
         Self.all.withLock { $0 = $0.filter { $0.cluster != nil } + [Reference(cluster: self)] }
     }
 
@@ -160,11 +172,7 @@ final class EmbeddedCluster: Sendable {
             throw .connection("the embedded cluster cannot be started (\(command)): \(error)")
         }
         do {
-            let ready = try waitUntilReady(&child, within: launch.timeout)
-            child.finishesJobs = true
-            // A child that has ended meanwhile is noticed by the session.
-            if launch.losesJobs { _ = try? child.stream?.write(Array("errors 3\n".utf8)) }
-            return ready
+            return try waitUntilReady(&child, within: launch.timeout)
         } catch {
             let ending = stop(&child).flatMap { $0 == .code(0) ? nil : "; it \($0)" } ?? ""
             let words = child.log?.lastLines ?? ""
@@ -183,8 +191,7 @@ final class EmbeddedCluster: Sendable {
             let descriptor = theirs.rawValue
             let process = try ChildProcess(
                 launch.arguments, environment: launch.environment,
-                descriptors: [descriptor, descriptor, errorDescriptor]
-                    + (launch.losesJobs ? [StandardStream.error.rawValue] : []))
+                descriptors: [descriptor, descriptor, errorDescriptor])
             child.endDescriptor = process.rawValue
             child.process = consume process
             child.streamDescriptor = ours.rawValue
@@ -234,10 +241,10 @@ final class EmbeddedCluster: Sendable {
             + (launch.logger == nil ? "on standard error" : "in the log")
     }
 
-    /// Lets running jobs finish, closes the child's standard input and waits for its exit. Kills it after a
+    /// Lets accepted work finish, closes the child's standard input and waits for its exit. Kills it after a
     /// timeout.
     func stop() {
-        finishJobs()
+        finishWork()
         child.withLock { _ = Self.stop(&$0, within: Limits.embeddedStopTimeout) }
         state.withLock { $0 = nil }
     }
@@ -250,36 +257,64 @@ final class EmbeddedCluster: Sendable {
         }
     }
 
-    /// Ends the wait for running jobs.
-    func hurry() { isHurried.store(true, ordering: .relaxed) }
+    /// It also shortens a wait that has begun.
+    func limitWait(to work: Work) { _ = awaitedWork.max(work.rawValue, ordering: .relaxed) }
 
-    private static func finishJobsAtExit() {
-        for reference in all.withLock({ $0 }) { reference.cluster?.finishJobs() }
+    /// Waits for accepted work while the session, whose actors it may need, is still open.
+    func awaitWork() async {
+        let finished = Waiter<Void>()
+        DispatchQueue.global().async {
+            _ = self.child.withLock { try? self.askToFinishWork(&$0) }
+            finished.give(())
+        }
+        await withTaskCancellationHandler {
+            await finished.value
+        } onCancel: {
+            limitWait(to: .none)
+        }
     }
 
-    /// Blocks for up to the grace, and logs what is left. `JobGrace` of the cluster answers.
-    private func finishJobs() {
+    /// Call it after `stop`.
+    func throwLoss() throws(IsthmusError) {
+        guard let loss = Self.losses.withLock({ $0.removeValue(forKey: address) }) else { return }
+        throw .invalidOptions(loss)
+    }
+
+    /// Neither `close` nor the end of the program can throw, so the exit status has to tell of a loss.
+    private static func finishWorkAtExit() {
+        for reference in all.withLock({ $0 }) { reference.cluster?.finishWork() }
+        if losses.withLock({ $0.isEmpty }) { return }
+        flushStandardStreams()
+        _exit(1)
+    }
+
+    private func finishWork() {
         // The request fails if the child has ended, which the session has reported.
-        let report = child.withLock { try? askToFinishJobs(&$0) } ?? ""
-        if !report.isEmpty { (launch.logger ?? Logger(label: "isthmus")).warning("\(report)") }
+        let loss = child.withLock { try? askToFinishWork(&$0) } ?? ""
+        guard lacksState, !loss.isEmpty else { return }
+        Self.losses.withLock { $0[address] = loss }
+        (launch.logger ?? Logger(label: "isthmus")).error("\(loss)")
     }
 
-    private func askToFinishJobs(_ child: inout Child) throws(PosixError) -> String {
-        guard child.stream != nil, exchange(&child.finishesJobs, with: false) else { return "" }
+    /// Blocks until the cluster answers. Returns what cannot end, if all work was awaited.
+    private func askToFinishWork(_ child: inout Child) throws(PosixError) -> String {
+        guard child.stream != nil else { return "" }
         var poller = try Poller()
         try poller.watch(child.streamDescriptor, token: 0)
-        _ = try child.stream!.write(Array("\(grace.nanoseconds / 1_000_000)\n".utf8))
-        var deadline = MonotonicClock.now + grace + Limits.closeTimeout
+        let graceEnd = child.graceEnd ?? grace.map { MonotonicClock.now + $0 } ?? .distantFuture
+        child.graceEnd = graceEnd
+        var asked: Work?
+        var deadline = Instant.distantFuture
         var line = [UInt8](repeating: 0, count: Limits.announcementBytesMax)
-        var hasHurried = false
         while case let now = MonotonicClock.now, now < deadline {
-            if !hasHurried, isHurried.load(ordering: .relaxed) {
-                hasHurried = true
-                _ = try child.stream!.write(Array("0\n".utf8))
-                deadline = now + Limits.closeTimeout
+            if now >= graceEnd { limitWait(to: .none) }
+            let work = Work(rawValue: awaitedWork.load(ordering: .relaxed)) ?? Work.none
+            if exchange(&asked, with: work) != work {
+                _ = try child.stream!.write(Array("\(work)\n".utf8))
+                if work == .none { deadline = now + Limits.closeTimeout }
             }
-            if try poller.wait(until: now + Limits.graceLookInterval, now: now).isEmpty { continue }
-            guard case .bytes(let count) = try child.stream!.read(into: &line) else { break }
+            if try poller.wait(until: now + Limits.workLookInterval, now: now).isEmpty { continue }
+            guard case .bytes(let count) = try child.stream!.read(into: &line), work == .all else { break }
             return String(decoding: line[..<count].prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
         }
         return ""

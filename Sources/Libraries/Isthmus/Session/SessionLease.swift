@@ -9,6 +9,8 @@ final class SessionLease: Sendable {
     let session: ClientSession
     /// The interpreters, held weakly, by the ids of their actors. In a batch, these would outlive the client.
     let interpreters = ClientMutex<[TaskID: @Sendable () -> PythonProcess?]>([:])
+    /// The detached clients that use the embedded cluster, held weakly.
+    let detached = ClientMutex<[@Sendable () -> ClientSession?]>([])
     private let loop: LoopThread
     private let finished = Finished()
     let cluster: EmbeddedCluster?
@@ -99,9 +101,16 @@ final class SessionLease: Sendable {
         for process in interpreters.withLock({ Array($0.values) }) { await process()?.drain() }
     }
 
+    /// Waits until the embedded cluster knows of all tasks of detached clients.
+    func awaitDetached() async {
+        // Their own clients report the tasks that were not accepted.
+        for session in detached.withLock({ $0 }) { try? await session()?.flush() }
+    }
+
     /// Sends a goodbye, which ends unfinished tasks, and waits until the loop and the embedded cluster have
     /// ended.
     func close() async {
+        await awaitDetached()
         for process in interpreters.withLock({ Array($0.values) }) { process()?.kill() }
         MetricReporter.shared.close(for: session)
         for finished in session.streams.close() { await finished.wait() }
@@ -111,7 +120,7 @@ final class SessionLease: Sendable {
         await withTaskCancellationHandler {
             await waiter.value
         } onCancel: {
-            cluster?.hurry()
+            cluster?.limitWait(to: .none)
         }
     }
 }

@@ -11,7 +11,7 @@ package struct SchedulerOptions: ParsableArguments {
         help: ArgumentHelp(
             "Folder of the cluster's sockets, made with mode 0700 if missing.",
             discussion: "Default: \(ClusterPlaces.defaultDirectory)", valueName: "dir"))
-    var directory: String?
+    package var directory: String?
 
     @Option(
         help: ArgumentHelp(
@@ -95,8 +95,10 @@ package struct SchedulerOptions: ParsableArguments {
         transform: { try Seconds.parse($0, least: 0, most: 1e6) })
     var outageMax: Interval?
 
-    /// See JobGrace.swift.
+    /// See ProgramRequests.swift.
     @Flag(help: .private) var holdJobs = false
+    /// For the cluster of a server that has chosen neither a state folder nor memory.
+    @Flag(help: .private) var lacksState = false
 
     package init() {}
 
@@ -199,9 +201,11 @@ package struct SchedulerOptions: ParsableArguments {
         if let clientLeaseMax { configuration.clientLeaseMax = clientLeaseMax }
         configuration.outageMax = outageMax
         configuration.holdsJobs = holdJobs
+        configuration.lacksState = lacksState
+        configuration.hasOnlyOwnWorker = inproc != nil && listen.isEmpty
         if let unservableGrace {
             configuration.unservableGrace = unservableGrace.interval
-        } else if !expect.isEmpty || inproc != nil && listen.isEmpty {
+        } else if !expect.isEmpty || configuration.hasOnlyOwnWorker {
             // All workers are known or announced, so there is no reason to wait for others.
             configuration.unservableGrace = .zero
         }

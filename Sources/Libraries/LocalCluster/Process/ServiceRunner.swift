@@ -27,8 +27,8 @@ package struct ServiceRunner {
 
     let isEmbedded: Bool
     let logger: Logger
-    /// Answers a program that is about to end its embedded cluster.
-    var jobGrace: JobGrace?
+    /// Answers the program of an embedded cluster.
+    var program: ProgramRequests?
 
     package init(isEmbedded: Bool = false, logger: Logger) {
         self.isEmbedded = isEmbedded
@@ -110,11 +110,7 @@ package struct ServiceRunner {
     private func requests() async throws -> AsyncStream<Request> {
         let (stream, continuation) = AsyncStream.makeStream(of: Request.self)
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
-        let (logger, isEmbedded, jobGrace) = (logger, isEmbedded, jobGrace)
-        let stop: @Sendable (Request) -> Void = { request in
-            let proceed: @Sendable () -> Void = { continuation.yield(request) }
-            if let jobGrace { jobGrace.warnOfLoss(then: proceed) } else { proceed() }
-        }
+        let (logger, isEmbedded, program) = (logger, isEmbedded, program)
         Task {
             var count = 0
             for await signal in signals where !(isEmbedded && signal == .sigint) {
@@ -125,7 +121,7 @@ package struct ServiceRunner {
                         ? "Stopping when what runs has ended; a second signal stops at once"
                         : "Stopping at once",
                     metadata: ["signal": "\(signal)"])
-                stop(count == 1 ? .drain : .stopNow(within: Limits.forcedStopTimeout))
+                continuation.yield(count == 1 ? .drain : .stopNow(within: Limits.forcedStopTimeout))
             }
         }
         if isEmbedded {
@@ -134,9 +130,9 @@ package struct ServiceRunner {
                 StandardStream.input.waitForEnd { bytes in
                     // A line is so short that it arrives in one piece.
                     let requests = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
-                    for request in requests { jobGrace?.take(request) }
+                    for request in requests { program?.take(String(request)) }
                 }
-                stop(.stopNow(within: OrderlyEnd.patience + Limits.forcedStopTimeout))
+                continuation.yield(.stopNow(within: OrderlyEnd.patience + Limits.forcedStopTimeout))
             }
         }
         return stream

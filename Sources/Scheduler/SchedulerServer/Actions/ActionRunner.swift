@@ -44,6 +44,7 @@ final class ActionRunner: Part {
         if let observer { observer.performs(action, on: task(of: action)) }
         switch action {
         case .record(let number, let entry):
+            if !peers.directory.nested.isEmpty, case .ended(let task) = entry { handOverNested(of: task) }
             recorder.record(number, entry)
             if hosting.isInUse, case .ended(let task) = entry { hosting.checkAttempts(of: tasks[task].id) }
         case .accept(let session, let upTo):
@@ -70,6 +71,7 @@ final class ActionRunner: Part {
             results.outcomes.deliver(task)
         case .notifyStarted(let task): results.notifyStart(of: task)
         case .forget(let task):
+            if !peers.directory.nested.isEmpty { handOverNested(of: task) }
             results.forget(task)
         case .dropValue(let task, let handle):
             guard let worker = peers.worker(handle) else { return }

@@ -1,4 +1,4 @@
-package import Services
+import Services
 import SessionTransport
 package import TaskModel
 
@@ -54,16 +54,6 @@ package struct SchedulerControl: Sendable {
     /// Tells the worker to return the attempts that have not started, finish the others, and leave.
     package func drain(worker: SessionID) async throws(ControlError) {
         try await ask { desk in desk.inspector.drain(worker) }
-    }
-
-    /// Starts no further jobs, and counts the unfinished ones. It may be called again.
-    package func prepareToStop(startsSteps: Bool) async throws(ControlError) -> JobsAtStop {
-        try await ask { desk in
-            let host = desk.hosting.services
-            var jobs = host.stoppable?.prepareToStop(startsSteps: startsSteps, host) ?? JobsAtStop()
-            jobs.messages = host.servedMessages
-            return .success(jobs)
-        }
     }
 
     /// Ends the effect of `SchedulerConfiguration.holdsJobs`.

@@ -50,6 +50,7 @@ final class ServiceHosting: Part {
             bytesMax: configuration.serviceBytesMax, problem: { $0.problem },
             write: state.isDurable ? { state.write($0) } : nil)
         host.mayRunAtOnce = configuration.mayRunAtOnce
+        host.lacksState = configuration.lacksState
         // Some services keep the tables.
         if configuration.mayRunAtOnce { state.mayDelay = { [weak self] in self?.mayDelayStore ?? false } }
         if configuration.holdsJobs { host.stoppable?.holdJobs(true) }
@@ -99,7 +100,7 @@ final class ServiceHosting: Part {
         try take(call, from: about.session) {
             Caller(
                 about.session, client.isDurable ? .durableClient : .client, python: about.python,
-                cloudpickle: about.cloudpickle)
+                cloudpickle: about.cloudpickle, isInsideTask: client.isInsideTask)
         }
     }
 
@@ -292,6 +293,7 @@ final class ServiceHosting: Part {
         guard let options = peers.client(entry.client)?.options.usable(entry.options) else { return }
         let reported = entry.isMade ? nil : entry.outcome
         let summary = reported?.exceptionSummary()
+        outcome.errorType = summary?["class"]?.string
         var allowsRetry =
             reported.map { ErrorClasses.allowRetry(options.retryOn, $0.head(), summary: summary, kind: kind) }
             ?? false

@@ -176,6 +176,8 @@ final class ClientRecords: Part {
             asked = try usable(options, size: size, isDirect: submission.isDirect, of: client)
             if record.flags & Submission.isValue != 0 {
                 try results.values.checkRoom(forPut: size, of: client)
+            } else if client.batch != nil, configuration.lacksState, asked.sharing.actor == nil {
+                throw SubmitRefusal(reason: .limitExceeded, message: ServiceHost.lackOfState)
             }
             if asked.sharing.isShared { try ledger.actors.check(asked.sharing, of: submission.kind) }
             requirement = try catalog.requirement(
@@ -196,7 +198,7 @@ final class ClientRecords: Part {
         case .admitted(let task):
             let stored = StoredRecord(record, of: frame)
             ledger.addEntry(task, stored, bytes: size, function: function, options: options, of: client)
-            if let parent = submission.parent, !isPut { noteIfOfJob(task, parent: parent, of: client) }
+            if let parent = submission.parent, !isPut { noteNested(task, parent: parent, of: client) }
             if let upload {
                 let replicas = isPut ? asked.replicas : nil
                 results.values.begin(
@@ -287,6 +289,9 @@ final class ClientRecords: Part {
             throw SubmitRefusal(
                 reason: .sessionClosed, message: "the scheduler is stopping; submit it to another one")
         }
+        if let stall = leadership.stall, !client.isJob, !client.isInsideTask, !isDirect {
+            throw SubmitRefusal(reason: .limitExceeded, message: "the state cannot be stored: \(stall)")
+        }
         guard size <= Limits.payloadBytesMax else {
             throw SubmitRefusal(
                 reason: .limitExceeded,
@@ -329,13 +334,5 @@ final class ClientRecords: Part {
         case .duplicate, .admitted, .refused: return false
         case .malformed(let misnumbering): throw WireError(misnumbering, sequence)
         }
-    }
-
-    /// Call it for each new task that another one has submitted.
-    private func noteIfOfJob(_ task: TaskHandle, parent: TaskID, of client: ClientPeer) {
-        guard client.isInsideTask, client.batch == nil, core.actor(task) == nil,
-            let batch = self.client(parent.session)?.batchOfJob(parent.sequence)
-        else { return }
-        peers.addJobTask(tasks[task].id.sequence, of: client, to: batch)
     }
 }

@@ -34,7 +34,6 @@ final class Departures: Part {
 
     func close(_ client: ClientPeer, _ departure: Departure) {
         observer?.closes(client.about.session, departure)
-        warnOfDroppedTasks(of: client)
         peers.close(client)
         peers.directory.noteEnd(of: client)
         if hosting.isInUse { hosting.services.left(client.about.session) }
@@ -107,25 +106,5 @@ final class Departures: Part {
         let until = isGone ? now : now + max(Limits.returnTimeMax, lease)
         let place = absentClients.lastIndex { $0.until <= until }.map { $0 + 1 } ?? 0
         absentClients.insert((client, until), at: place)
-    }
-}
-
-extension Part {
-    /// For a client inside a task, whose session ends. No future can report the tasks that nobody awaits.
-    func warnOfDroppedTasks(of client: ClientPeer) {
-        guard client.isInsideTask, core.snapshot(of: client.handle)?.unfinished ?? 0 > 0 else { return }
-        func unfinished(_ task: TaskHandle?) -> TaskSnapshot? {
-            let found = task.flatMap { core.snapshot(of: $0) }
-            return found?.phase == .ended || found?.phase == .settled ? nil : found
-        }
-        let count = core.tasks(of: client.handle).count { task in
-            unfinished(task)?.cancelled == false && core.actor(task) == nil
-                && unfinished(family(of: task).parent.flatMap { core.task($0) }) == nil
-        }
-        if count == 0 { return }
-        // The Python client looks for these words in the log of an embedded cluster.
-        logger.warning(
-            "tasks are dropped with the process of the task that submitted them",
-            metadata: ["tasks": "\(count)"])
     }
 }

@@ -58,7 +58,7 @@ final class Joining: Part {
     func admit(_ transport: TransportHandle, _ hello: Hello, returningFrom epoch: Epoch?) {
         do throws(HelloRefusal) {
             // While a leader finishes other tasks before it stops, what the next one takes over goes on.
-            let isKept = state.isDurable && hello.fields["durability"]?.string != Durability.none.rawValue
+            let isKept = hello.role == .client ? (try? isDurable(hello)) == true : state.isDurable
             if leadership.isStopping, !isKept {
                 throw HelloRefusal(
                     code: state.isDurable ? .standby : .limit, field: "",
@@ -105,7 +105,12 @@ final class Joining: Part {
         }
         try checkUnknown(hello)
         let isDurable = try isDurable(hello)
-        try checkRoom(for: hello, isBatch: Batch(hello, isDurable: isDurable) != nil)
+        let batch = Batch(hello, isDurable: isDurable)
+        // Actors and streams use batches without results too, so there only a task is refused.
+        if configuration.lacksState, batch?.discardsResults == false {
+            throw HelloRefusal(code: .field, field: "batch", message: ServiceHost.lackOfState)
+        }
+        try checkRoom(for: hello, isBatch: batch != nil)
         let about = PeerDescription(hello, now: now)
         try checkPython(about)
         guard let link = acceptor.link(transport) else { return }
@@ -153,11 +158,7 @@ final class Joining: Part {
 
     /// Whether the store keeps the session. Refuses a client that asks for more than the store gives.
     private func isDurable(_ hello: Hello) throws(HelloRefusal) -> Bool {
-        guard let field = hello.fields["durability"] else {
-            // The tasks that a job has submitted go on without its process.
-            let mayOutliveClient = hello.fields["batch"] != nil || hello.fields["parent"] != nil
-            return state.isDurable && (!configuration.isEmbedded || mayOutliveClient)
-        }
+        guard let field = hello.fields["durability"] else { return state.isDurable && isStoredUnasked(hello) }
         let (asked, offered) = (field.string.flatMap(Durability.init), state.store.durability)
         if asked == Durability.none { return false }
         if asked == offered || asked == .journal && offered == .redis { return true }
@@ -165,6 +166,17 @@ final class Joining: Part {
             code: .field, field: field.name,
             message: "the client asks for the durability \(field.string ?? ""), and this scheduler has "
                 + "\(offered.rawValue): start it with --state DIR for journal, or --state redis://HOST:PORT")
+    }
+
+    private func isStoredUnasked(_ hello: Hello) -> Bool {
+        if hello.fields["batch"] != nil { return true }
+        // The tasks that a job has submitted go on without its process.
+        if configuration.isEmbedded { return hello.fields["parent"] != nil }
+        if configuration.storesPlainSessions { return true }
+        guard let parent = hello.fields["parent"]?.string else { return false }
+        // A job on a worker that outlives this scheduler needs the session of its executor at the next one.
+        if !configuration.hasOnlyOwnWorker { return true }
+        return TaskID(parent).flatMap { client($0.session) }?.isDurable == true
     }
 
     private func storeBytes(of hello: Hello) -> UInt64? {

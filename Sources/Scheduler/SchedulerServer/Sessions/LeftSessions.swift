@@ -229,7 +229,7 @@ final class LeftSessions: Part {
     /// The link of a client has ended, and nobody waits for its return. Its session is kept or closed.
     func dismiss(_ client: ClientPeer, _ departure: Departure) {
         if hosting.isInUse { hosting.services.left(client.about.session) }
-        // Unless it is a job, the task that owns a nested client runs again, and submits everything anew.
+        // A plain task that is lost with its nested client runs again, and submits everything anew.
         let isAbandoned =
             client.isInsideTask
             ? !client.jobTasks.isEmpty

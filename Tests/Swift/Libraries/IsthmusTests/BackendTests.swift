@@ -45,17 +45,14 @@ import Testing
         await cluster.close()
     }
 
-    @Test func `A client with a backend warns of GPU variables, and logs the warning of a call there`()
-        async throws
-    {
+    @Test func `A client with a backend logs the warning of a call there`() async throws {
         let log = LogRecorder()
         let configuration = Client.Configuration.embedded {
             ($0.cluster.slots, $0.cluster.backends) = (1, ["futures?slots=1"])
             ($0.cluster.python, $0.cluster.binary) = (Build.python, Build.binary)
-            ($0.environment, $0.logger) = (["CUDA_VISIBLE_DEVICES": "2,3"], log.logger)
+            ($0.environment, $0.logger) = (["SHOP": "tea"], log.logger)
         }
         try await withClient(configuration) { client in
-            #expect(log.all.contains { $0.hasPrefix("CUDA_VISIBLE_DEVICES in `environment` has no effect") })
             let onPool = TaskOptions(placement: .init(backend: "futures", fallback: false))
             let warn = TaskFunction.python("isthmus_bridge.backends.variables:warn_of_nested")
             _ = try await client.submit(warn, "Dask", as: Int?.self, options: onPool).value

@@ -17,10 +17,17 @@ enum Build {
 
     static var python: String? { Machine.python }
 
+    /// Closing it drops the jobs that a test has left behind.
     static func makeEmbedded(slots: Int? = 2, backends: [String] = []) async throws -> Client {
-        try await Client.makeEmbedded(
-            slots: slots, python: python, swiftExecutable: try product("TestFunctions"), backends: backends,
-            binary: binary)
+        let functions = try product("TestFunctions")
+        return try await Client(
+            configuration: .embedded(slots: slots) {
+                $0.cluster.python = python
+                $0.cluster.swiftExecutable = functions
+                $0.cluster.backends = backends
+                $0.cluster.binary = binary
+                $0.cluster.shutdownGrace = .zero
+            })
     }
 }
 

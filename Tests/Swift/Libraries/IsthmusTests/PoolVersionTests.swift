@@ -143,7 +143,11 @@ import Testing
         try write(code: 1, weights: "old")
         let log = LogRecorder(from: .warning)
         let service = IsthmusService(
-            .init(configuration: configuration { $0.environment = ["PYTHONPATH": model.folder] }),
+            .init(
+                configuration: configuration {
+                    $0.environment = ["PYTHONPATH": model.folder]
+                    $0.cluster.state = ":memory:"
+                }),
             logger: log.logger)
         let running = Task { try await service.run() }
         var client = try await service.client

@@ -10,7 +10,8 @@ extension IsthmusService {
     static func depot() throws -> IsthmusService {
         let functions = try Build.product("TestFunctions")
         return IsthmusService(
-            .embedded(Depot.self, slots: 2) {
+            .embedded(Depot.self, slots: 2, state: ":memory:") {
+                $0.cluster.shutdownGrace = .zero
                 $0.cluster.python = Build.python
                 $0.cluster.binary = Build.binary
                 $0.cluster.swiftExecutable = functions

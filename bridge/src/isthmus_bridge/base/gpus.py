@@ -1,4 +1,4 @@
-"""Whoever assigns GPUs to tasks also sets the variables that select them. A program's own values give way."""
+"""Whoever assigns GPUs to tasks also sets the variables that select them. A program cannot choose others."""
 
 from __future__ import annotations
 
@@ -19,10 +19,18 @@ _IS_WORKER_ASSIGNING: Final = os.environ.get("ISTHMUS_ASSIGNS_GPUS") == "1"
 
 
 def permitted(variables: Mapping[str, str]) -> dict[str, str]:
-    """The variables that a program may set in this process."""
+    """The variables to set in this process. Raises `ValueError` if they would select other GPUs."""
     if variables.keys().isdisjoint(VARIABLES) or not (_IS_WORKER_ASSIGNING or _is_engine_assigning()):
         return dict(variables)
-    return {name: value for name, value in variables.items() if name not in VARIABLES}
+    for name in VARIABLES:
+        if variables.get(name, "") not in ("", "-1", os.environ.get(name)):
+            raise ValueError(
+                f"{name} cannot be set on a worker that offers GPUs: each task sees the GPUs that were "
+                "assigned to it. Leave it out, and ask for GPUs in the option `resources`"
+            )
+    # A worker of Isthmus already hides them from the tasks that ask for none.
+    hidden = VARIABLES if _IS_WORKER_ASSIGNING else ()
+    return {name: value for name, value in variables.items() if name not in hidden}
 
 
 def _is_engine_assigning() -> bool:

@@ -4,7 +4,8 @@ import IsthmusEmbedded
 @main
 enum SearchService {
     static func main() async throws {
-        let python = IsthmusService(.embedded(Embedding.self))
+        // Like the documents, its jobs end with the server. A folder would keep them.
+        let python = IsthmusService(.embedded(Embedding.self, state: ":memory:"))
         let index = Index(python)
         let router = Router().add(middleware: PythonErrors())
         router.post("documents") { request, _ in

@@ -5,7 +5,7 @@ import Testing
 @testable import SearchService
 
 /// The first test starts it, and the others share it.
-let python = IsthmusService(.embedded(Embedding.self))
+let python = IsthmusService(.embedded(Embedding.self, state: ":memory:"))
 
 @Test func findsADocumentByItsMeaning() async throws {
     let index = Index(try await python.started())

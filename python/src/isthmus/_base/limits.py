@@ -265,8 +265,6 @@ ENGINE_VALUE_SECONDS: Final = 15.0
 START_LOOK_SECONDS: Final = 0.5
 #: Longer than the cluster waits for its predecessor on a state folder, with time to read the journal.
 DURABLE_START_SECONDS: Final = 300.0
-#: How long the running jobs of an embedded cluster may take at its end. Kubernetes gives a program 30 s.
-SHUTDOWN_GRACE_SECONDS: Final = 10.0
 #: No service manager waits that long for a program to end.
 SHUTDOWN_GRACE_SECONDS_MAX: Final = 86_400.0
 #: After Ctrl-C, a program that has waited so long for running jobs says why it has not ended.

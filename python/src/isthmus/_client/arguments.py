@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import getpass
-import logging
+import math
 import os
 import platform
 import sys
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Literal, TypeAlias, get_args
+from collections.abc import Callable, Sequence
+from typing import Any, Final, Literal, TypeAlias, get_args
 
 import cloudpickle
 
-from isthmus_bridge.base import gpus, oldest
+from isthmus_bridge.base import oldest
 
 from .._base import limits
 from .._base.durations import checked_seconds
@@ -23,6 +23,9 @@ from ..errors import ClusterError
 
 #: What the tasks of a client survive.
 Durability: TypeAlias = Literal["none", "journal", "redis"]
+
+#: As the `state` of an embedded cluster, it accepts that work ends with the program.
+MEMORY: Final = ":memory:"
 
 
 def slots_of(slots: int | None, max_workers: int | None) -> int | None:
@@ -106,17 +109,6 @@ def checked_times(timeout: object, lease: object) -> tuple[Timeout, float | None
     return "auto" if timeout == "auto" else seconds, lease
 
 
-def warn_of_gpu_variables(env: Mapping[str, str] | None) -> None:
-    """Only a running cluster or an engine can have workers that offer GPUs."""
-    for name in gpus.VARIABLES:
-        if env and name in env:
-            logging.getLogger("isthmus").warning(
-                "%s in env has no effect on workers that offer GPUs: each task sees the GPUs that were "
-                'assigned to it. Ask for them with resources={"gpu": 1}',
-                name,
-            )
-
-
 def check_renewal(renew_session: object, address: str | None) -> None:
     """Raise `TypeError` or `ValueError` unless a client of this address can have this `renew_session`."""
     if not isinstance(renew_session, bool):
@@ -131,7 +123,7 @@ def check_renewal(renew_session: object, address: str | None) -> None:
 def checked_grace(grace: object, address: str | None) -> float:
     """`shutdown_grace` in seconds. Raises `TypeError` or `ValueError`."""
     if grace is None:
-        return limits.SHUTDOWN_GRACE_SECONDS
+        return math.inf
     if address is not None:
         raise TypeError(f"shutdown_grace is for an embedded cluster: the jobs at {address} go on anyway")
     seconds = checked_seconds("shutdown_grace", grace)
@@ -141,13 +133,15 @@ def checked_grace(grace: object, address: str | None) -> float:
 
 
 def check_state(state: object, address: str | None) -> None:
-    """Raise `TypeError` or `ValueError` unless it is None, or a folder for an embedded cluster."""
+    """Raise `TypeError` or `ValueError` unless it is None, or the state of an embedded cluster."""
     if state is None:
         return
     if not isinstance(state, (str, os.PathLike)):
         raise TypeError(f"state is the path of a folder, not {state!r}")
     if address is not None:
         raise TypeError(f"state is for an embedded cluster: give the scheduler at {address} --state")
+    if state == MEMORY:
+        return
     if not os.fspath(state) or os.fspath(state).partition("/")[0].endswith(":"):
         raise ValueError(
             f"state is the path of a folder, not {state!r}: for Redis, start `isthmus up --state URL` and "

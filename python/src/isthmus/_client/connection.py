@@ -23,6 +23,7 @@ from .._engines.dask import run as _run  # noqa: F401 - loaded now, so that no f
 from .._session.future_owner import debugging
 from .._session.link.outage import Timeout
 from .._session.link.output import Forwarder, can_debug, is_watched
+from .._session.threads.closing import Closing
 from .._session.threads.engine import Engine
 from .._tasks.maps import feed as _feed  # noqa: F401 - loaded now, so that no fork interrupts its import
 from .._tasks.owner import engine_of
@@ -71,6 +72,8 @@ class Connection:
     ) -> None:
         """Connect, or raise `ClusterError`. Tasks resolve relative paths in `folder`, if that is known."""
         self.settings, self.cluster, self._folder = settings, cluster, folder
+        #: The sessions of the clients that were detached from this one, also indirectly.
+        self._detached: weakref.WeakSet[Engine] = weakref.WeakSet()
         _send_main_by_value()
         try:
             submitter = self._new_session(shipment)
@@ -82,16 +85,8 @@ class Connection:
             engine = submitter.engine
             engine.watch_process(cluster.descriptor, cluster.say_why_it_ended)
             engine.link.quote_log = cluster.quoted_log
-            # Whoever has stopped a task expects its own tasks to end too.
-            engine.when_closed(
-                lambda: cluster.stop(
-                    warns=not engine.link.has_given_up,
-                    # Only an interrupt shortens the engine's patience.
-                    is_patient=lambda: engine.closing.patience == limits.CLOSE_CALLS_SECONDS,
-                    waits_for_jobs=engine.closing.waits_for_jobs,
-                    is_interrupted=engine.closing.is_interrupted,
-                )
-            )
+            engine.closing.await_cluster = partial(_await_work, cluster, engine.closing, self._detached)
+            engine.when_closed(partial(_stop, cluster, engine.closing, self._detached))
             engine.shares_files = cluster.shares_files
         self._start(submitter, shipment)
 
@@ -116,7 +111,10 @@ class Connection:
         """See `Client.detached`."""
         origin = f"{self.submitter.engine.ledger.session:016x}"
         settings = self.settings._replace(name=name, is_detached=True, discards=discards, origin=origin)
-        return Connection(settings, self.shipment.for_new_session(), None, self._folder)
+        connection = Connection(settings, self.shipment.for_new_session(), None, self._folder)
+        connection._detached = self._detached
+        self._detached.add(connection.submitter.engine)
+        return connection
 
     def ship_edits(self) -> Callable[[], None]:
         """Restart the executors if shipped files were edited. Returns a function that undoes this."""
@@ -215,6 +213,26 @@ class Connection:
             packages.follow(engine)
         # This comes last, because other threads look at it without the lock.
         self.submitter = submitter
+
+
+def _await_work(cluster: Cluster, closing: Closing, detached: weakref.WeakSet[Engine]) -> bool:
+    """Wait a moment for the work of an embedded cluster. Returns whether the wait is over."""
+    work = closing.awaited_work()
+    if work == "all":
+        # The cluster has to know of their tasks.
+        for engine in list(detached):
+            engine.closing.wait_for_tasks(list(engine.feeds))
+    return cluster.await_work(work)
+
+
+def _stop(cluster: Cluster, closing: Closing, detached: weakref.WeakSet[Engine]) -> None:
+    try:
+        # The end of the session may have confirmed further messages, or freed what jobs wait for.
+        while not _await_work(cluster, closing, detached):
+            pass
+    finally:
+        # Only an interrupt shortens the engine's patience.
+        cluster.stop(is_patient=lambda: closing.patience == limits.CLOSE_CALLS_SECONDS)
 
 
 def _take_over(engine: Engine, lost: Engine) -> None:

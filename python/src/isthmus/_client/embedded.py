@@ -38,7 +38,6 @@ from . import cluster_log, libpython
 from .hosted import repeat_warnings
 from .state_folder import StateFolder
 
-_DROPPED: Final = "tasks are dropped with the process of the task that submitted them"
 _UNCLEAN_END: Final = "an executor did not end cleanly"
 _REMOVED_FILES: Final = "files that tasks have written "
 #: The number of the system call, which is the same on x86-64 and on Arm.
@@ -191,6 +190,8 @@ def _with_dask_settings(environment: dict[str, str]) -> dict[str, str]:
 
 
 _running_clusters: weakref.WeakSet[Cluster] = weakref.WeakSet()
+#: The work that clusters have lost, by their addresses, until a call has raised that.
+_losses: dict[str, str] = {}
 
 
 class Cluster:
@@ -206,9 +207,15 @@ class Cluster:
         dashboard: bool = False,
         on: str | None = None,
         state: StateFolder | None = None,
-        grace: float = limits.SHUTDOWN_GRACE_SECONDS,
+        grace: float = math.inf,
+        accepts_loss: bool = False,
     ) -> None:
-        self.state, self._grace, self._finishes_jobs = state, grace, False
+        self.state = state
+        self._grace = grace
+        self._accepts_loss = accepts_loss or state is not None
+        #: When the first wait for accepted work began, and the request that the cluster has yet to answer.
+        self._closing_since = math.inf
+        self._request: tuple[str, float] | None = None
         binary = find_binary()
         # Whoever names the executable knows which one it is.
         if binary.name == "isthmus-local" and not os.environ.get("ISTHMUS_BINARY"):
@@ -246,13 +253,13 @@ class Cluster:
         # Our `sitecustomize` would take the processes of a driver's own cluster for those of the driver.
         environment.pop("ISTHMUS_DRIVER_NOTES", None)
         try:
-            with _own_errors(state) as self._errors, self.log.open("wb") as log:
+            with self.log.open("wb") as log:
                 # The child inherits the lock with the file, so the lock is released when the child ends.
                 fcntl.flock(log, fcntl.LOCK_EX)
                 # A new session, so that Ctrl-C on the terminal reaches only this process.
                 self.process: subprocess.Popen[bytes] = subprocess.Popen(
                     command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, env=environment,
-                    start_new_session=True, pass_fds=self._errors,
+                    start_new_session=True,
                 )  # fmt: skip
         except OSError as error:
             shutil.rmtree(self.directory, ignore_errors=True)
@@ -291,7 +298,6 @@ class Cluster:
                 raise ClusterError(f"no workers can run on {ready['error']}")
             self.address, self.control = str(ready["address"]), str(ready["control"])
             self.dashboard_url = Hyperlink(ready.get("dashboard", ""))
-            self._finishes_jobs = True
             self.slots = ready.get("slots", self.slots) or None
         except (ValueError, KeyError, TypeError):
             self._give_up(f"did not say where it listens: {line[:200]!r}")
@@ -299,10 +305,6 @@ class Cluster:
             self.descriptor = _open_process(self.process.pid)
         except OSError as error:
             self._give_up(f"cannot be watched, which needs pidfd_open of Linux 5.3: {error.strerror}")
-        for number in self._errors:
-            # The session reports a child that has ended meanwhile.
-            with contextlib.suppress(BrokenPipeError):
-                os.write(_stream(self.process.stdin).fileno(), b"errors %d\n" % number)
         if self._is_hosted:
             threading.Thread(
                 target=repeat_warnings, args=(self.log, self._stopped), name="isthmus-hosted", daemon=True
@@ -313,24 +315,44 @@ class Cluster:
         self.process.wait()
         return f"the embedded cluster {self._exit_description()}{self.quoted_log()}"
 
-    def stop(
-        self,
-        *,
-        warns: bool = False,
-        is_patient: Callable[[], bool] = lambda: False,
-        waits_for_jobs: Callable[[], bool] = lambda: False,
-        is_interrupted: bool = False,
-    ) -> None:
-        """End the child and remove its folder. May be called again. `warns` logs if tasks were dropped.
+    def await_work(self, work: str) -> bool:
+        """Wait a moment for this part of the accepted work. Call it again until it returns True.
 
-        While `is_patient`, the executors get their time for threads and exit handlers. While
-        `waits_for_jobs`, running jobs get their grace. A program that `is_interrupted` says that it waits.
+        ProgramRequests.swift answers, and says which parts there are.
+        """
+        now = time.monotonic()
+        self._closing_since = min(self._closing_since, now)
+        if now >= self._closing_since + self._grace:
+            work = "none"
+        if self._request is None or self._request[0] != work:
+            self._request = work, now
+            # A child that has ended has closed its output, and the session has reported that.
+            with contextlib.suppress(BrokenPipeError):
+                os.write(_stream(self.process.stdin).fileno(), f"{work}\n".encode())
+        answer = _stream(self.process.stdout).fileno()
+        poller = select.poll()
+        poller.register(answer, select.POLLIN)
+        if not poller.poll(1_000 * limits.STOP_LOOK_SECONDS):
+            return work == "none" and now > self._request[1] + limits.STOP_SECONDS
+        self._request = None
+        loss = os.read(answer, 8_192).partition(b"\n")[0].decode(errors="replace")
+        _losses.pop(self.address, None)
+        if loss and work == "all" and not self._accepts_loss:
+            _losses[self.address] = loss
+        return True
+
+    def raise_loss(self) -> None:
+        """After `stop`, raise `ClusterError` once if accepted work could not end."""
+        if self._stopped.is_set() and (loss := _losses.pop(self.address, None)):
+            raise ClusterError(loss)
+
+    def stop(self, is_patient: Callable[[], bool] = lambda: False) -> None:
+        """End the child and remove its folder. May be called again.
+
+        While `is_patient`, the executors get their time for threads and exit handlers.
         """
         self._stopped.set()
         process = self.process
-        if self._finishes_jobs:
-            self._finishes_jobs = False
-            self._finish_jobs(waits_for_jobs, is_interrupted)
         if process.stdin is not None:
             process.stdin.close()
         if not self._await_end(is_patient):
@@ -346,37 +368,10 @@ class Cluster:
         if self.descriptor >= 0:
             os.close(self.descriptor)
             self.descriptor = -1
-        if warns and any(_DROPPED in event.message for event in self._last_events()):
-            logging.getLogger("isthmus").warning(
-                "the embedded cluster has dropped unfinished tasks that other tasks had submitted; to let "
-                "them finish, wait for their futures in the task that submits them"
-            )
         shutil.rmtree(self.directory, ignore_errors=True)
         if self.state is not None:
             self.state.release()
         _running_clusters.discard(self)
-
-    def _finish_jobs(self, is_patient: Callable[[], bool], is_interrupted: bool) -> None:
-        """Wait for running jobs, and log what is left. JobGrace.swift answers."""
-        request, answer = _stream(self.process.stdin).fileno(), _stream(self.process.stdout).fileno()
-        poller = select.poll()
-        poller.register(answer, select.POLLIN)
-        asked, deadline = None, math.inf
-        notice = time.monotonic() + limits.SHUTDOWN_NOTICE_SECONDS if is_interrupted else math.inf
-        # A child that has ended has closed its output, and the session has reported that.
-        while time.monotonic() < deadline and not poller.poll(0):
-            grace = self._grace if is_patient() else 0.0
-            if grace and time.monotonic() > notice:
-                notice = math.inf
-                words = "running jobs get %g s to finish: press Ctrl-C again to stop them"
-                logging.getLogger("isthmus").warning(words, grace)
-            if grace != asked:
-                asked, deadline = grace, time.monotonic() + grace + limits.STOP_SECONDS
-                with contextlib.suppress(BrokenPipeError):
-                    os.write(request, b"%d\n" % (1_000 * grace))
-            poller.poll(1_000 * limits.STOP_LOOK_SECONDS)
-        if poller.poll(0) and (report := os.read(answer, 8_192).partition(b"\n")[0]):
-            logging.getLogger("isthmus").warning("%s", report.decode(errors="replace"))
 
     def _await_end(self, is_patient: Callable[[], bool]) -> bool:
         began, patience = time.monotonic(), finalization.timeout() + limits.STOP_OVERTIME_SECONDS
@@ -449,19 +444,15 @@ def during_start(cluster: Cluster | None) -> Iterator[None]:
         cluster.wait_until_ready()
 
 
-@contextlib.contextmanager
-def _own_errors(state: StateFolder | None) -> Iterator[tuple[int, ...]]:
-    """A copy of standard error, on which a cluster says that it loses the jobs of a killed program."""
-    copies: tuple[int, ...] = ()
-    # If the program began without that stream, its number may belong to any file.
-    if state is None and sys.__stderr__ is not None:
-        with contextlib.suppress(OSError):
-            copies = (fcntl.fcntl(2, fcntl.F_DUPFD_CLOEXEC, 3),)
-    try:
-        yield copies
-    finally:
-        for copy in copies:
-            os.close(copy)
+def fail_for_losses() -> None:
+    """Called at the end of the program. Report the lost work that no call has raised, also in the status."""
+    for loss in _losses.values():
+        logging.getLogger("isthmus").error("%s", loss)
+    if _losses:
+        # Python ignores an exception or an exit from its exit handlers. This runs after all of them.
+        libc = ctypes.CDLL(None)
+        libc["__cxa_atexit"](libc["_exit"], ctypes.c_void_p(1), None)
+    _losses.clear()
 
 
 def _open_process(pid: int) -> int:
@@ -487,6 +478,7 @@ def _close_pipes_in_child() -> None:
         if cluster.state is not None:
             cluster.state.release()
     _running_clusters.clear()
+    _losses.clear()
 
 
 os.register_at_fork(after_in_child=_close_pipes_in_child)

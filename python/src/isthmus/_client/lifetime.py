@@ -31,7 +31,8 @@ class ClosableView(View, Executor):  # type: ignore[misc]
 
         In a durable session, the tasks are then stored. A refused task has the error in its future; a
         detached client also raises `TaskRefused` here. Note that `map` submits its calls gradually. Raises
-        `TimeoutError` after `timeout` seconds, and `ClusterError` if the session is lost.
+        `TimeoutError` after `timeout` seconds, and `ClusterError` if the session is lost or the scheduler
+        cannot store its state. In the last case, it may still accept the tasks later.
         """
         _questions.flush(self._connection.session(), in_seconds(timeout))
 
@@ -41,6 +42,11 @@ class ClosableView(View, Executor):  # type: ignore[misc]
         If `wait` is true, this returns afterwards. If `cancel_futures` is true, tasks that have not started
         are cancelled. An interrupt of this wait in a notebook or at a prompt cancels all tasks, including
         running ones. A detached client only waits for acceptance, and raises the reason if that fails.
+
+        An embedded cluster also finishes its jobs, batches, served messages and nested tasks; with
+        `cancel_futures`, only its running jobs. Work that cannot end, because it is paused, has no worker or
+        waits for a minute or longer, stays in the `state` folder. Without `state`, this raises
+        `ClusterError`. If no call can raise it, as without `wait`, the program's exit status is 1.
         """
         if not wait:
             self._engine.closing.limit_patience()
@@ -54,18 +60,23 @@ class ClosableView(View, Executor):  # type: ignore[misc]
             if self._engine.ledger.has_failed:
                 self.flush()
             _questions.raise_if_batch_lacks_task(self._engine)
+        if wait and self._connection.cluster is not None:
+            self._connection.cluster.raise_loss()
 
     def close(self) -> None:
         """Cancel all unfinished tasks, including running ones, and end the session and an embedded cluster.
 
         Values that have arrived can still be read. `shutdown` lets the tasks finish instead. The tasks of a
-        detached client go on, so for it this is `shutdown`. Running jobs get the `shutdown_grace`.
+        detached client go on, so for it this is `shutdown`. An embedded cluster finishes its work as it does
+        in `shutdown`.
         """
         leave(self)
         if self._engine.ledger.detached or self._engine.is_inherited:
             self.shutdown()
         else:
             self._engine.interrupt(wait=True, after="close")
+            if self._connection.cluster is not None:
+                self._connection.cluster.raise_loss()
 
     def cancel_all(self, *, running: bool = False) -> None:
         """Cancel all tasks of this client that have not started; with `running`, also those that are running.
@@ -83,7 +94,7 @@ class ClosableView(View, Executor):  # type: ignore[misc]
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> Literal[False]:
-        """Shut down and wait. After Ctrl-C, unfinished tasks are cancelled instead.
+        """Shut down and wait. After Ctrl-C, unfinished tasks are cancelled, and only running jobs finish.
 
         The same happens when the asyncio task that contains the `with` block is cancelled.
         """

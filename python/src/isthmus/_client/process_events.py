@@ -14,6 +14,7 @@ from isthmus_bridge.base import client_features
 from .._base.interrupts import is_interactive
 from .._base.locks import importing, reentrant_lock
 from .._session.task_table import reset_outcome_lock
+from .embedded import fail_for_losses
 
 if TYPE_CHECKING:
     from .._session.threads.engine import Engine
@@ -49,6 +50,7 @@ def _finish_at_exit() -> None:
                 engine.link.unfetched.wanted = "callbacks"
             engine.cancelling.stop_interrupted()
             engine.close(wait=True)
+        fail_for_losses()
     except KeyboardInterrupt:
         if threading.current_thread() is threading.main_thread():
             signal.signal(signal.SIGINT, signal.SIG_IGN)

@@ -272,7 +272,7 @@ class Dispatcher:
                 if task.sequence in ledger.table:
                     with ledger.outbox_lock:
                         self.engine.outbox.add(client_records.cancel(task.sequence, wire.EVEN_IF_RUNNING))
-                    self.engine.link.has_given_up = self.sender.has_unsent = True
+                    self.sender.has_unsent = True
                     callbacks += ledger.give_up(task, error if task is call else None)
         self.queue.waiting.discard(call)
         self.parked.pop(call, None)

@@ -63,8 +63,6 @@ class Link:
         self.pushed_at = 0.0
         #: Returns the end of the scheduler's log, if it belongs to an embedded cluster.
         self.quote_log: Callable[[], str] = str
-        #: Whether a future was cancelled without waiting for its task.
-        self.has_given_up = False
         #: Whether the user has given one. As in a process pool, its failure ends the client.
         self.has_initializer = False
         #: Values that stay in the cluster until they are requested.
@@ -144,7 +142,6 @@ class Link:
         """Cancel a task in the table, here and at the scheduler. Returns the callbacks to call."""
         # Queue the request first. After an interrupt, the task is then cancelled by the scheduler or not at
         # all.
-        self.has_given_up = True
         with self.outbox.lock:
             self.outbox.add(
                 client_records.cancel(

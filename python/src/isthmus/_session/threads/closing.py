@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import logging
+import math
 import threading
+import time
 from collections.abc import Callable
 
 from ..._base import limits
@@ -34,13 +37,19 @@ class Closing:
         self._feeds, self._wait_for, self._wake = feeds, wait_for, wake
         self._room = ClosingRoom(link)
         self.has_begun = False
+        #: A stall that the scheduler has reported before the closing may be over.
+        self._earlier_stall = self._ledger.stall
         #: How long the end of the session waits for the confirmation of a put or an ack.
         self.patience = limits.CLOSE_CALLS_SECONDS
         #: Whether it waits without this limit for puts to a broker that outlives the client.
         self.waits_for_room = True
-        #: Whether the program was interrupted. The first interrupt leaves running jobs their grace.
-        self.is_interrupted = False
-        self._has_grace_begun = self._is_grace_over = False
+        #: Waits a moment for the work of an embedded cluster, and returns whether that wait is over.
+        self.await_cluster: Callable[[], bool] | None = None
+        #: The part of that work that is awaited: "all", "running" or "none".
+        self._work = "all"
+        #: Whether an interrupt ends that wait. The first one before it leaves running jobs their time.
+        self._is_waiting = False
+        self._notice_at = math.inf
         #: Run when a closing client has no tasks left. They may still call services.
         self.last_calls: list[Callable[[], None]] = []
 
@@ -53,7 +62,10 @@ class Closing:
     def begin(self, cancel: bool) -> list[Feed]:
         """With `cancel`, tasks that have not started are cancelled. Returns the maps to finish."""
         feeds = list(self._feeds)
+        self._earlier_stall = self._ledger.stall
         if cancel:
+            if self._work == "all":
+                self._work = "running"
             for feed in feeds:
                 feed.give_up()
             # A task that an idle slot could start immediately gets the chance to, so wait until the scheduler
@@ -94,13 +106,17 @@ class Closing:
         self.waits_for_room = False
         if is_interrupted:
             self.patience = limits.CANCEL_UNCONNECTED_SECONDS
-            self._is_grace_over = self.is_interrupted or self._has_grace_begun
-            self.is_interrupted = True
+            self._work = "none" if self._is_waiting else "running"
+            self._is_waiting = True
+            self._notice_at = time.monotonic() + limits.SHUTDOWN_NOTICE_SECONDS
 
-    def waits_for_jobs(self) -> bool:
-        """Asked during the grace of an embedded cluster's jobs, which an interrupt ends, as does a second."""
-        self._has_grace_begun = True
-        return not self._is_grace_over
+    def awaited_work(self) -> str:
+        """Asked again and again while the client waits for the work of its embedded cluster."""
+        self._is_waiting = True
+        if self._work == "running" and time.monotonic() > self._notice_at:
+            self._notice_at = math.inf
+            logging.getLogger("isthmus").warning("waiting for running jobs: press Ctrl-C again to stop them")
+        return self._work
 
     def abandon(self) -> None:
         """Like `Engine.close` without waiting, for a client to which no reference is left."""
@@ -120,11 +136,22 @@ class Closing:
     def turn(self, *, is_embedded: bool) -> bool:
         """Called in each turn of the background thread, once it `has_begun`. True if the session may end."""
         ledger = self._ledger
+        stall = ledger.stall
+        if ledger.detached and stall and stall is not self._earlier_stall and not self._has_no_tasks():
+            with ledger.link_lock:
+                self._link.ending.fail(stall)
+            self._lead.waker.wake()
         is_done = self._has_no_tasks() and (not self._feeds or ledger.has_failed)
         while is_done and self.last_calls:
             self.last_calls.pop()()
+        # The work of the cluster may need the actors of this client, so they end after it.
+        if self.await_cluster is not None and not self._feeds and self._hosts.are_alone():
+            if not self.await_cluster():
+                self._wake()
+                return False
+            self.await_cluster = None
         calls = ledger.calls
-        # The messages in an embedded cluster end with this client anyway.
+        # An embedded cluster has finished its work, so nothing makes room in a queue any more.
         waits_for_room = self.waits_for_room and not is_embedded
         if (
             is_done
@@ -134,7 +161,7 @@ class Closing:
             return True
         if self._table:
             self._room.tend(may_submit=bool(self._feeds))
-            if self._hosts.count and not self._feeds:
+            if self._hosts.count and not self._feeds and self.await_cluster is None:
                 self._hosts.end(self._cancelling.cancel_own)
         return False
 
