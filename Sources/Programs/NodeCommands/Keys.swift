@@ -87,7 +87,7 @@ package struct Keys: ParsableCommand {
         let change = try KeyFolder(editing: folder).add(name, as: try addedRole())
         try Screen.show("Wrote \(folder)/\(name).key. Copy it to where it is needed, over a safe channel.\n")
         try report(
-            change, confirmed: "The running scheduler admits \(name).",
+            change, confirmed: "The running scheduler admits \(name). Copy `authorized` to all standbys.",
             otherwise: "\(name) cannot connect yet", in: folder)
     }
 
@@ -107,16 +107,11 @@ package struct Keys: ParsableCommand {
     private func report(_ change: KeyChange, confirmed: String, otherwise: String, in folder: String) throws {
         switch change.awaitAnswer() {
         case .confirmed:
-            try Screen.show("\(confirmed) Copy `authorized` to all other schedulers.\n")
-        case .confirmedExceptStandbys:
-            try Screen.show("The schedulers that use \(folder) have ended the sessions of this key.\n")
-            let warning = """
-                warning: \(otherwise) after a failover to a standby that uses another folder, because no \
-                such standby has confirmed this. Copy `authorized` to each of them, and check that it logs \
-                "the list of keys has changed".
-
-                """
-            try Screen.show(Array(warning.escapingControls(keepsLines: true).utf8), on: .error)
+            try Screen.show("\(confirmed)\n")
+        case .notStored:
+            throw CommandFailure(
+                "\(otherwise): no scheduler of \(folder) leads and has stored the change. Repeat the command "
+                    + "in the folder of the leader, or see in its log why it cannot write its state")
         case .noScheduler:
             try Screen.show(
                 """

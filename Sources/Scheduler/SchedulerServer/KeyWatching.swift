@@ -11,10 +11,8 @@ extension AllowListWatch {
                 switch look() {
                 case .changed(let added, let revoked):
                     wake()
-                    let isPartial = mayHaveStandbys && !revoked.isEmpty
-                    let advice = "; other schedulers admit the revoked keys until they have this list too"
                     logger.notice(
-                        "the list of keys has changed\(isPartial ? advice : "")",
+                        "the list of keys has changed",
                         metadata: [
                             "added": "\(added.joined(separator: ", "))",
                             "revoked": "\(revoked.joined(separator: ", "))",

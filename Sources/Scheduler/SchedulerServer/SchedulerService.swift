@@ -121,6 +121,7 @@ package final class SchedulerService: Service {
             configuration.clockOrigin = Interval(
                 nanoseconds: WallClock.sinceUnixEpoch.nanoseconds - now.nanoseconds)
             configuration.wallClock = { WallClock.sinceUnixEpoch }
+            configuration.storePatience = Limits.storePatience
             var loop = SchedulerLoop(
                 configuration: configuration, acceptor: acceptor, mailbox: mailbox, signal: signal,
                 logger: logger, store: store, trouble: trouble, now: now)
@@ -183,7 +184,7 @@ package final class SchedulerService: Service {
         }
         var acceptor = AcceptorConfiguration(addresses: addresses, keys: keys, epoch: Epoch(0))
         if configuration.watchesKeys, let keys {
-            acceptor.keyWatch = AllowListWatch(keys, mayHaveStandbys: leaderLease != nil)
+            acceptor.keyWatch = AllowListWatch(keys)
         }
         acceptor.leavesSockets = configuration.leavesSocket
         acceptor.sessionsMax = Limits.sessionsMax + Limits.workersMax

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import stat
+import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +16,7 @@ import pytest
 import zmq
 from kit.cluster import BINARY, DEADLINE_SECONDS, eventually
 from kit.network import Network
+from kit.ports import free_port
 from kit.state import lines
 
 import isthmus
@@ -66,6 +68,31 @@ def test_only_the_holders_of_revoked_keys_are_disturbed(cluster, is_durable):
     assert sorted(len(lines(log)) for log in logs) == [1, 2]
     assert own.lock("held").acquire(timeout=DEADLINE_SECONDS)
     assert "connection to the scheduler is gone" not in cluster.log("stays")
+
+
+def test_a_key_stays_revoked_with_a_standby_that_has_the_old_list(cluster, redis):
+    keys = cluster.make_keys()
+    assert edit(keys, "--add", "guest").returncode == 0
+    old_keys = shutil.copytree(keys, cluster.directory / "old")
+    addresses = {name: f"tcp://127.0.0.1:{free_port()}" for name in ("leader", "standby")}
+    for name, folder, sign in (("leader", keys, "scheduler leads"), ("standby", old_keys, "listens")):
+        cluster.start(
+            name, "scheduler", "--directory", str(cluster.directory / name), "--listen", addresses[name],
+            "--keys", str(folder), "--state", redis,
+        )  # fmt: skip
+        eventually(lambda name=name, sign=sign: sign in cluster.log(name), f"the {name} is ready")
+    assert "Revoked guest" in edit(keys, "--revoke", "guest").stdout
+    cluster.kill("leader")
+    eventually(lambda: "scheduler leads" in cluster.log("standby"), "the standby leads")
+    isthmus.Client(addresses["standby"], keys=keys / "client.key").shutdown()
+    with pytest.raises(isthmus.SessionRefused, match="does not accept"):
+        isthmus.Client(addresses["standby"], keys=keys / "guest.key")
+
+    with_guest = (old_keys / "authorized").read_text()
+    for changes, text in enumerate([(keys / "authorized").read_text(), with_guest], 1):
+        (old_keys / "authorized").write_text(text)
+        eventually(lambda n=changes: cluster.log("standby").count("keys has changed") == n, "it has the list")
+    isthmus.Client(addresses["standby"], keys=keys / "guest.key").shutdown()
 
 
 def test_a_connection_without_a_session_ends_with_its_key(cluster):

@@ -25,6 +25,7 @@ final class Recovery: Part {
     private let input: PeerInput
     private let restorer: Restorer
     private let keys: KeyHistory
+    let stalls: StallWatch
 
     /// A permanent error of the store, and the hash of the commit that is its reason, if any.
     private(set) var failure: String?
@@ -46,6 +47,7 @@ final class Recovery: Part {
         self.runner = runner
         self.sessions = sessions
         self.input = input
+        stalls = StallWatch(basics.tables, hosting: hosting)
         restorer = Restorer(
             basics, catalog: catalog, ledger: ledger, hosting: hosting, results: results, runner: runner,
             sessions: sessions)
@@ -110,13 +112,13 @@ final class Recovery: Part {
 
     private func lead(_ epoch: Epoch) {
         leadership.lead(epoch)
+        keys.refuseRevokedKeys()
         acceptor.lead(epoch)
         if configuration.isWatched { telemetry.openFeed() }
         // Without stored entries, the services only note that they lead.
         if !hosting.isInUse { hosting.host.leads(isOpen: { _ in true }, isAwaited: { _ in true }) }
         guard state.isDurable else { return }
         leadership.delaySnapshots(until: now + (state.store.lease ?? .zero))
-        keys.warnOfRevokedKeys()
         reviewDroppedResults()
         let absent = sessions.awaitRestoredPeers()
         if hosting.isInUse {
@@ -136,7 +138,7 @@ final class Recovery: Part {
     /// Releases before 0.5.0 store no counts of dropped results. But a detached session without graphs keeps
     /// all its tasks until their results are dropped, so the gaps in its sequence numbers are such results.
     private func reviewDroppedResults() {
-        var gaps: [String: Int] = [:]
+        var gaps: [ExactName: Int] = [:]
         for client in peers.allClients() {
             guard let batch = client.batch, batch.kind == .detached, !batch.discardsResults,
                 !client.membership.hasInnerValues, let submitted = core.snapshot(of: client.handle)?.watermark
@@ -167,8 +169,7 @@ final class Recovery: Part {
 
     /// Call it when the acceptor may have taken another list of keys.
     func recordKeys() {
-        guard state.isDurable, keys.recordChanges() else { return }
-        state.commit()
+        if leadership.isLeader { keys.recordChanges() }
     }
 
     /// Does what has waited for the store. Call it after all actions of a turn.

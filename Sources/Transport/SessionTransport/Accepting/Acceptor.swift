@@ -23,6 +23,9 @@ package final class Acceptor {
     package internal(set) var reception = Reception()
     /// How often the list of keys has been replaced.
     package internal(set) var keyListChanges = 0
+    /// The keys of the file, and the ids of those that the state has revoked.
+    lazy var listedKeys: AllowList? = configuration.keys?.list
+    var revokedKeys: Set<String> = []
 
     private var poller: Poller
     private let reserve = DescriptorReserve()
@@ -149,7 +152,7 @@ package final class Acceptor {
     /// Sends what was written to all links, sends acknowledgements and checks leases. Call it at the end of
     /// each turn.
     package func flush(now: Instant) {
-        if let list = configuration.keyWatch?.take() { admit(only: list, now) }
+        if let list = configuration.keyWatch?.take() { follow(list, now) }
         // The indices stay valid if a session ends during this loop. No records are written meanwhile.
         var held = 0
         heldDue = .distantFuture

@@ -7,6 +7,9 @@ struct AuthorizedKey: Hashable, Sendable {
     let role: Role
     let publicKey: String
     let name: String
+
+    /// What the state calls the key.
+    var id: String { "\(role.rawValue) \(publicKey)" }
 }
 
 /// The file `authorized`, which says who may connect.

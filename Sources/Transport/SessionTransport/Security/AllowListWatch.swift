@@ -27,6 +27,8 @@ package final class AllowListWatch: Sendable {
     private struct State {
         var inForce: AllowList
         var isTaken = true
+        /// Whether the scheduler leads, and has stored the list that it has taken.
+        var isStored = false
         var last: Result<[UInt8], TransportError>
         /// How many readings in a row have repeated `last`.
         var repeats = 0
@@ -34,19 +36,16 @@ package final class AllowListWatch: Sendable {
         var isUnusable = false
     }
 
-    package let mayHaveStandbys: Bool
     private let path: String
     private let state: Mutex<State>
     /// It has a lock of its own, because marking a file may wait for the disk.
     private let shown: Mutex<KeysInForce?>
 
-    /// - Parameter mayHaveStandbys: whether a scheduler on another machine can take over.
-    package init(_ keys: SchedulerKeys, mayHaveStandbys: Bool) {
-        self.mayHaveStandbys = mayHaveStandbys
+    package init(_ keys: SchedulerKeys) {
         path = keys.list.path
         state = Mutex(State(inForce: keys.list, last: .success(keys.list.bytes)))
         // Without marks, `isthmus keys` says that it has seen no scheduler.
-        shown = Mutex(try? KeysInForce(of: keys, mayHaveStandbys: mayHaveStandbys))
+        shown = Mutex(try? KeysInForce(of: keys))
     }
 
     /// Call it once per `Limits.allowListInterval`.
@@ -60,7 +59,7 @@ package final class AllowListWatch: Sendable {
         guard latest.isTaken else { return news }
         shown.withLock { shown in
             do {
-                try shown?.show(latest.inForce, isFileUnusable: latest.isUnusable)
+                try shown?.show(latest.inForce, isFileUnusable: latest.isUnusable, isStored: latest.isStored)
             } catch {
                 shown = nil
             }
@@ -93,10 +92,14 @@ package final class AllowListWatch: Sendable {
     /// The list in force, if it has changed since the last call.
     func take() -> AllowList? {
         state.withLock { state in
-            defer { state.isTaken = true }
-            return state.isTaken ? nil : state.inForce
+            guard !state.isTaken else { return nil }
+            state.isTaken = true
+            state.isStored = false
+            return state.inForce
         }
     }
+
+    func note(isStored: Bool) { state.withLock { $0.isStored = isStored } }
 }
 
 extension AllowList {

@@ -14,7 +14,7 @@ extension Limits {
 private enum Mark {
     static let running = 0
     static let listUnusable = 1
-    static let mayHaveStandbys = 2
+    static let stored = 2
 
     /// 61 bits of the FNV-1a hash, above the other marks.
     static func of(_ publicKey: String) -> Int {
@@ -30,29 +30,30 @@ struct KeysInForce {
     private let marks: FileMarks
     private var shown: Set<Int> = []
 
-    init(of keys: SchedulerKeys, mayHaveStandbys: Bool) throws(PosixError) {
+    init(of keys: SchedulerKeys) throws(PosixError) {
         marks = try FileMarks(on: CurrentUser.expandingHome(in: keys.folder) + "/scheduler.key")
-        try show(keys.list, isFileUnusable: false)
-        try marks.set(Mark.mayHaveStandbys, mayHaveStandbys)
+        try show(keys.list, isFileUnusable: false, isStored: false)
         try marks.set(Mark.running, true)
     }
 
-    mutating func show(_ list: AllowList, isFileUnusable: Bool) throws(PosixError) {
+    mutating func show(_ list: AllowList, isFileUnusable: Bool, isStored: Bool) throws(PosixError) {
+        // The mark must never stand beside the keys of a list that is not stored.
+        if !isStored { try marks.set(Mark.stored, false) }
         var wanted = Set(list.keys.keys.map(Mark.of))
         if isFileUnusable { wanted.insert(Mark.listUnusable) }
         for mark in wanted.symmetricDifference(shown) { try marks.set(mark, wanted.contains(mark)) }
         shown = wanted
+        if isStored { try marks.set(Mark.stored, true) }
     }
 }
 
 /// Keys that have been added to the file `authorized`, or removed from it.
 package struct KeyChange {
     package enum Answer {
-        /// A running scheduler admits the added key, or none admits a removed key any longer.
+        /// A running scheduler admits the added key, or the leader has stored that the keys are revoked.
         case confirmed
-        /// The schedulers of this folder no longer admit the removed keys. But they share their state with
-        /// any number of standbys, which may read other folders.
-        case confirmedExceptStandbys
+        /// The schedulers of this folder refuse the removed keys, but none of them has stored that.
+        case notStored
         /// No scheduler can be seen. One on another machine shows no marks.
         case noScheduler
         /// A scheduler keeps its old list, because it cannot use the file.
@@ -85,15 +86,17 @@ package struct KeyChange {
             let now = MonotonicClock.now
             var admitted = 0
             for key in publicKeys where try marks.isSetElsewhere(Mark.of(key)) { admitted += 1 }
-            let mayHaveStandbys = try marks.isSetElsewhere(Mark.mayHaveStandbys)
+            let isStored = try marks.isSetElsewhere(Mark.stored)
             // This is asked last, because the marks of the keys also vanish when their scheduler ends.
             guard try marks.isSetElsewhere(Mark.running) else { return .noScheduler }
             if admits, admitted > 0 { return .confirmed }
             if now >= marksAreCurrent {
-                if !admits, admitted == 0 { return mayHaveStandbys ? .confirmedExceptStandbys : .confirmed }
+                if !admits, admitted == 0, isStored { return .confirmed }
                 if try marks.isSetElsewhere(Mark.listUnusable) { return .listUnusable }
             }
-            guard now < began + Limits.keyConfirmationTime else { return .late }
+            guard now < began + Limits.keyConfirmationTime else {
+                return !admits && admitted == 0 ? .notStored : .late
+            }
             _ = try poller.wait(until: now + Limits.keyConfirmationDelay, now: now)
         }
     }

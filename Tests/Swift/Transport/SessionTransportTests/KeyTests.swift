@@ -109,14 +109,6 @@ import ZeroMQ
         try harness.until("the owner goes on") { !harness.received.isEmpty }
     }
 
-    @Test(arguments: [false, true]) func standbysDoNotConfirmARevocation(mayHaveStandbys: Bool) throws {
-        let path = folder.path + "/keys"
-        let change = try KeyFolder(editing: path).revoke("client")
-        let watch = AllowListWatch(try SchedulerKeys(readingFolder: path), mayHaveStandbys: mayHaveStandbys)
-        let answer = withExtendedLifetime(watch) { change.awaitAnswer() }
-        #expect(answer == (mayHaveStandbys ? .confirmedExceptStandbys : .confirmed))
-    }
-
     @Test func keyFilesAreForTheirOwnerOnly() throws {
         let path = folder.path + "/keys/client.key"
         let attributes = try FileManager.default.attributesOfItem(atPath: path)
