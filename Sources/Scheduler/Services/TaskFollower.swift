@@ -39,6 +39,8 @@ package struct KeptOutcome: Sendable {
     /// Of a task without a value: its standard output, standard error, log and traceback.
     package var output: [EncodedValue] = []
     package var ending = Ending.ordinary
+    /// The class of its exception. Unlike `problem`, it quotes no argument, so the log may have it.
+    package var errorType: String?
     /// The worker that could not load its function or its arguments.
     package var unfitWorker: SessionID?
     /// Nil if they do not apply to this outcome.

@@ -1,10 +1,12 @@
-"""What other programs print is kept and shown without secrets."""
+"""What other programs print is kept and shown without secrets, and no log has an argument."""
 
 from __future__ import annotations
 
 import functools
 import http.server
 import json
+import os
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -138,3 +140,29 @@ def test_the_log_of_a_backend_has_no_secret(cluster, tmp_path):
     arguments = "worker", "--connect", cluster.address, "--backend", "celery://noisy:app"
     cluster.start("backend", *arguments).wait(DEADLINE_SECONDS)
     assert "out amqp://***@host\nlast amqp://***@host" in cluster.log("backend")
+
+
+def test_no_log_has_the_argument_that_an_error_quotes(cluster):
+    class Account:
+        def __init__(self, password, mark):
+            if mark.exists():
+                raise ValueError(password)
+            mark.touch()
+
+        def crash(self, password):
+            print(password, file=sys.stderr, flush=True)
+            os._exit(1)
+
+    cluster.scheduler()
+    cluster.worker(slots=2)
+    client = cluster.client()
+    job = client.enqueue(int, MARK)
+    with pytest.raises(ValueError, match=MARK):
+        job.result(DEADLINE_SECONDS)
+    client.schedule("login", "0 3 * * *", int, MARK)
+    assert cluster.verb("schedules", "login", "--run-now").returncode == 0
+    account = client.actor(Account, MARK, cluster.directory / "mark", restarts=2)
+    assert account.crash(MARK).exception(DEADLINE_SECONDS)
+    for words in (f"{job.id} (int) has failed: ValueError", "login has failed", "cannot restart"):
+        eventually(lambda words=words: words in cluster.log("scheduler"), f"the log says {words}")
+    assert MARK not in cluster.log("scheduler") + cluster.log("worker")

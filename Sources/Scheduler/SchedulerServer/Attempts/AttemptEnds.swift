@@ -120,6 +120,11 @@ final class AttemptEnds: Part {
             // Its worker has to drop the value, as for an unknown task.
             return (try fail(head, why, by: worker).task, false)
         }
+        if objects.isInUse, head.status == .value,
+            let why = refuseIfChanged(StoredRecord(record, of: frame), of: task, at: holder)
+        {
+            return (try fail(head, why, by: worker).task, false)
+        }
         let isNamed = isNamed(head, record, of: frame, task)
         let report = AttemptReport(
             task: task, attempt: head.attempt.number,
@@ -137,6 +142,22 @@ final class AttemptEnds: Part {
             hasOutput: hasOutput, isInside: worker == nil)
         if let stored, let holder { finish(ended, stored: stored, at: holder) } else { finish(ended) }
         return (head.attempt.task, true)
+    }
+
+    /// Drops the result of a recomputation if it would give one future two values, and returns why.
+    private func refuseIfChanged(_ outcome: StoredRecord, of task: TaskHandle, at holder: WorkerPeer?)
+        -> String?
+    {
+        let why = ledger.lineages.difference(of: task) {
+            guard holder == nil, let (payload, first) = outcome.value() else {
+                return outcome.storedValue()?.digest
+            }
+            return StoredValue(payload, of: outcome.frame, firstAttachment: first).digest
+        }
+        if why != nil, let holder, let id = outcome.storedValue()?.object.id {
+            objects.send(.command(.free(id)), to: holder.about.session)
+        }
+        return why
     }
 
     /// The worker that has reported a stored value. Throws if it cannot have one.
@@ -166,7 +187,6 @@ final class AttemptEnds: Part {
             objects[task].lineage = nil
             return objects.remove(reference.object.id)
         }
-        if let original { ledger.lineages.compare(recomputed: reference, of: original) }
         objects[original ?? task].protection = protection
         objects.setValue(reference, of: original ?? task)
     }
@@ -231,12 +251,14 @@ final class AttemptEnds: Part {
         let raised = summary?["class"]?.string.map { "\($0): \(summary?["message"]?.string ?? "")" }
         let why = raised ?? ended.outcome.detail()
         ledger.actors.service.noteFailure(why, of: ended.head.attempt.task, restarts: actor.restarts)
+        // The text of an error may quote the arguments, which no log has.
+        let type = summary?["class"]?.string ?? "\(ended.head.reason)"
         logger.warning(
             raised == nil
                 ? "an actor has died, and starts again" : "an actor cannot restart, and tries again",
             metadata: [
                 "actor": "\(ended.head.attempt.task)", "type": "\(displayName(of: tasks[ended.report.task]))",
-                "restarts": "\(actor.restarts)", "why": "\(why)",
+                "restarts": "\(actor.restarts)", "why": "\(type)",
             ])
     }
 
@@ -359,9 +381,9 @@ final class AttemptEnds: Part {
         let value = StoredValue(payload, of: outcome.frame, firstAttachment: first)
         // An earlier leader may have had an internal task with the same id.
         let number = UInt32(truncatingIfNeeded: leadership.previousEpoch.rawValue)
-        let reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, number: number), now: now)
+        var reference = objects.store.add(value, as: ObjectID(task: tasks[task].id, number: number), now: now)
+        if configuration.comparesValues { reference.digest = value.digest }
         objects.add(reference, of: original, by: .scheduler, objects[original].protection)
-        ledger.lineages.compare(recomputed: reference, of: original)
         objects.setValue(reference, of: original)
     }
 
