@@ -17,6 +17,8 @@ pytestmark = pytest.mark.xdist_group("bundle")
 
 #: Swift Build names this folder, and the native build system names `RESOURCES`.
 PROJECT = "Shop_Shop.bundle/python"
+PRIVATE = (f"{PROJECT}/.env", f"{PROJECT}/shop/.aws/credentials", f"{PROJECT}/venv/pyvenv.cfg")
+PUBLIC = "Shop_Shop.bundle/site/.well-known/security.txt"
 ABOUT = f"{RESOURCES}/isthmus-bundle/bundle.json"
 #: Root may write anywhere, so a mode would not make the folder read-only.
 AS_IN_A_CONTAINER = 'mount --bind -o ro "$1" "$1" && mount --bind -o ro "$HOME" "$HOME" && exec "$1/server"'
@@ -39,6 +41,9 @@ def bundle(tmp_path_factory):
     (program.parent / RESOURCES / "isthmus/bin/isthmus").symlink_to("../../../../.build/release/isthmus")
     (project := program.parent / PROJECT).mkdir(parents=True)
     (project / "pyproject.toml").write_text('[project]\nname = "shop"\ndependencies = ["tea"]\n')
+    for name in (*PRIVATE, PUBLIC):
+        (program.parent / name).parent.mkdir(parents=True, exist_ok=True)
+        (program.parent / name).touch()
     (builder / "pyproject.toml").write_text('[project]\nname = "the-repository"\nversion = "1"\n')
     wheels.wheel(builder, "tea", "1.5", is_native=True)
     variables = machine(builder, bare_python(builder), builder) | {"PROJECT": str(project)}
@@ -65,6 +70,10 @@ def failure(copy, folder):
         line = server.line()
         assert (line.split()[0], server.status()) == ("failed", 1)
         return line
+
+
+def test_a_bundle_leaves_out_what_shipping_leaves_out(bundle):
+    assert [name for name in (*PRIVATE, PUBLIC) if (bundle / name).exists()] == [PUBLIC]
 
 
 @pytest.mark.needs("namespaces")

@@ -24,7 +24,7 @@ if __name__ == "__main__":
     _HERE = Path(__file__).resolve().parent
     sys.path[:] = [str(_HERE.parents[1]), *(path for path in sys.path if Path(path).resolve() != _HERE)]
 
-from isthmus_bridge.packages import bundle, essentials, plans
+from isthmus_bridge.packages import bundle, essentials, local, plans
 
 
 def _say(_word: str, text: str) -> None:
@@ -32,12 +32,26 @@ def _say(_word: str, text: str) -> None:
         print("isthmus:", "".join(one if one.isprintable() else " " for one in line), file=sys.stderr)
 
 
+def _has_python(folder: Path) -> bool:
+    return any(folder.rglob("*.py")) or any(folder.rglob("pyproject.toml"))
+
+
 def _copy(source: Path, target: Path) -> None:
-    """Links are followed, because they may lead out of the bundle."""
+    """Links are followed, because they may lead out of the bundle.
+
+    A folder of Python loses what shipping leaves out, such as the secrets in `.env`. Other resources stay
+    whole, because a web server needs its `.well-known`.
+    """
+    projects = [child for child in source.iterdir() if _has_python(child)]
+
+    def is_wanted(path: Path) -> bool:
+        if any(project in path.parents for project in projects) and not local.is_searched(str(path)):
+            return False
+        # In a clone, `isthmus/bin` has a relative link into the build, whose copy leads nowhere.
+        return path.name != "__pycache__" and path.exists()
 
     def left_out(folder: str, names: list[str]) -> list[str]:
-        # In a clone, `isthmus/bin` has a relative link into the build, whose copy leads nowhere.
-        return [name for name in names if name == "__pycache__" or not Path(folder, name).exists()]
+        return [name for name in names if not is_wanted(Path(folder, name))]
 
     shutil.copytree(source, target, ignore=left_out)
 
