@@ -55,7 +55,6 @@ package actor AutoscalerService: Service {
     package nonisolated var metrics: [Metric] { report.metrics }
 
     package func run() async {
-        warnOfSharedGPUs()
         await withThrowingTaskGroup { tasks in
             tasks.addTask { try await gracefulShutdown() }
             tasks.addTask { try await self.followScheduler() }
@@ -70,16 +69,6 @@ package actor AutoscalerService: Service {
         }
         // In a task of its own, so that it also happens after a cancellation.
         if !configuration.settings.isDryRun { await Task { await releaseNodes() }.value }
-    }
-
-    private func warnOfSharedGPUs() {
-        for (pool, settings) in zip(configuration.pools, configuration.settings.pools) {
-            let gpus: UInt64 = pool.offer.resources["gpu"] ?? 0
-            guard pool.kind == .local, gpus > 0, settings.size.upperBound > 1 else { continue }
-            logger.warning(
-                "all nodes of a local pool offer the same GPUs, so tasks share them; allow only one node",
-                metadata: ["pool": "\(pool.name)"])
-        }
     }
 
     // MARK: The scheduler

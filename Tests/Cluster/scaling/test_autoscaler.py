@@ -157,22 +157,27 @@ def test_the_node_of_an_actor_that_cannot_move_stays(scaled, cluster):
 
 
 def test_a_task_waits_for_its_pool_within_the_budget(scaled, cluster):
-    gpus = {"name": "gpu", "price": 3, "resources": {"gpu": 1}}
-    scaled.start(gpus, {"price": 1}, budget=4, options=("--unservable-grace", "0"))
+    licensed = {"name": "licence", "price": 3, "resources": {"licence": 1}}
+    scaled.start(licensed, {"price": 1}, budget=4, options=("--unservable-grace", "0"))
     client, gate = cluster.client(), Gate(cluster.directory / "gate")
     assert client.submit(abs, -1).result(60) == 1
     assert [entry["pool"] for entry in scaled.decisions("start")] == ["cpu"]
     with pytest.raises(TaskRefused):
-        client.options(resources={"gpu": 2}).submit(abs, 1).result(60)
-    futures = [client.options(resources={"gpu": 1}).submit(gate) for _ in range(2)]
-    eventually(lambda: gate.entered, "a node with a gpu runs")
+        client.options(resources={"licence": 2}).submit(abs, 1).result(60)
+    futures = [client.options(resources={"licence": 1}).submit(gate) for _ in range(2)]
+    eventually(lambda: gate.entered, "a node with a licence runs")
     why = "the budget of 4.0 per hour allows no more"
     eventually(lambda: why in cluster.verb("explain", str(futures[1].task_id)).stdout, "explain says why")
     assert why in cluster.verb("scaling").stdout
     assert len(scaled.states()) == 1
-    assert "offer the same GPUs" in cluster.log("scheduler")
     gate.open()
     assert [future.result(60) for future in futures] == [b""] * 2
+
+
+def test_a_local_pool_offers_its_gpus_once(scaled):
+    scaled.start({"min": 2, "max": 3, "resources": {"gpu": 1}})
+    pool = scaled.report()["pools"][0]
+    assert (pool["min"], pool["max"]) == (1, 1)
 
 
 def test_a_function_that_no_node_has_is_refused(scaled, cluster):

@@ -43,7 +43,12 @@ struct PoolTable {
         guard let most = try table.count("max", in: 0...(places ?? Limits.workersMax)) ?? places else {
             throw table.error("`max` is missing: how many nodes the pool may have")
         }
-        var settings = ScalingSite.usualSettings((try table.count("min", in: 0...most) ?? 0)...most, kind)
+        var size = (try table.count("min", in: 0...most) ?? 0)...most
+        // A second local node would offer the same devices again.
+        if kind == .local, try resources().contains(where: { $0.name == "gpu" && $0.amount > 0 }) {
+            size = size.clamped(to: 0...1)
+        }
+        var settings = ScalingSite.usualSettings(size, kind)
         settings.price = try table.amount("price") ?? 0
         settings.cooldown = try table.seconds("cooldown") ?? settings.cooldown
         settings.startTime = try table.seconds("start_time") ?? settings.startTime
