@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import stat
-import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
