@@ -53,5 +53,5 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 @pytest.fixture
 def redis(tmp_path: Path) -> Iterator[str]:
     """The address of a new Redis server."""
-    with RedisServer(tmp_path, "--appendonly", "no") as server:
+    with RedisServer(tmp_path) as server:
         yield server.url

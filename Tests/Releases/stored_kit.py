@@ -98,6 +98,8 @@ def temporary_cluster() -> Iterator[Cluster]:
 def redis_server(folder: Path) -> Iterator[str]:
     """The address of a server whose dump is `dump.rdb` in the folder."""
     require("redis")
+    import redis
+
     port, log = free_port(), folder / "redis.log"
     command = [
         str(Path(sys.executable).with_name("redis-server")),
@@ -107,10 +109,13 @@ def redis_server(folder: Path) -> Iterator[str]:
         "127.0.0.1",
     ]
     # Without compression, a dump can be searched for names and paths.
-    command += ["--save", "", "--rdbcompression", "no", "--logfile", str(log)]
+    command += ["--save", "", "--rdbcompression", "no", "--appendfsync", "always", "--logfile", str(log)]
     with subprocess.Popen(command, cwd=folder) as server:
         try:
             eventually(lambda: "Ready" in lines(log), "Redis is ready")
+            # A server that starts with this setting ignores its dump.
+            with contextlib.closing(redis.Redis("127.0.0.1", port)) as plain:
+                plain.config_set("appendonly", "yes")
             yield f"redis://127.0.0.1:{port}"
         finally:
             server.kill()

@@ -4,7 +4,8 @@ public import Isthmus
 
 extension Client {
     /// The queue of this name in Redis Streams. It has no priorities and no `serve`. Using it throws if Redis
-    /// cannot be reached. The other parameters are those of a queue of the scheduler.
+    /// cannot be reached, or if its settings can lose messages and the URL lacks `allow_loss=yes`. The other
+    /// parameters are those of a queue of the scheduler.
     ///
     /// - Parameter broker: `redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]`, or `rediss://` for TLS.
     /// - Throws: `ServiceError` with the code `invalid` if the URL or the name is not allowed.

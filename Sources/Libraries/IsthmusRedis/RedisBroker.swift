@@ -12,8 +12,8 @@ struct RedisBroker: StreamBroker, CustomReflectable {
     private static let malformed = ServiceError(
         .invalid,
         "the broker's URL is not valid; write redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]"
-            + "[?lease=SECONDS&reconnect_timeout=SECONDS], or rediss:// for TLS, with percent escapes for "
-            + "special characters in the password")
+            + "[?lease=SECONDS&reconnect_timeout=SECONDS&allow_loss=yes], or rediss:// for TLS, with percent "
+            + "escapes for special characters in the password")
 
     init(url: String) throws(ServiceError) {
         identity = url
@@ -29,7 +29,7 @@ struct RedisBroker: StreamBroker, CustomReflectable {
                 lease = try Self.seconds(option, atLeast: Limits.streamLeaseSecondsMin)
             } else if option.hasPrefix("reconnect_timeout=") {
                 reconnectTimeout = try Self.seconds(option, atLeast: 0)
-            } else if option.hasPrefix("ca=") {
+            } else if option.hasPrefix("ca=") || option.hasPrefix("allow_loss=") {
                 kept.append(option)
             } else {
                 throw Self.malformed

@@ -96,44 +96,30 @@ extension Reply {
     }
 }
 
-/// The settings of a Redis server that decide what it can lose.
+/// The settings with which a Redis server loses nothing that it has confirmed. Python's broker asks the same.
 enum Persistence {
-    private static let names = ["appendonly", "appendfsync", "no-appendfsync-on-rewrite", "maxmemory-policy"]
-    static let questions = names.map { command("CONFIG", "GET", $0) }
+    private static let needed = [
+        (name: "appendonly", value: "yes"), (name: "appendfsync", value: "always"),
+        (name: "no-appendfsync-on-rewrite", value: "no"), (name: "maxmemory-policy", value: "noeviction"),
+    ]
+    static let questions = needed.map { command("CONFIG", "GET", $0.name) }
 
-    /// What can be lost, given the replies to `questions`. Settings that Redis hides may be unsafe too.
-    static func warnings(_ replies: [Reply]) -> [String] {
-        var values: [String: String] = [:]
-        for case (let name, .array(let pair)) in zip(names, replies) { values[name] = pair.last?.text }
-        var warnings: [String] = []
-        if case .error(let text)? = replies.first, text.hasPrefix("NOPERM") || text.hasPrefix("ERR unknown") {
-            warnings.append(
-                "Redis does not allow CONFIG GET, so it is not known whether it can lose tasks; allow "
-                    + "+config|get, or check that it has appendonly yes, appendfsync always and "
-                    + "maxmemory-policy noeviction")
+    /// Why the server is refused, given the replies to `questions`; nil if it is not.
+    static func fault(_ replies: [Reply]) -> Fault? {
+        let cure = "or accept the risk with allow_loss=yes in the URL"
+        var changes: [String] = []
+        for (setting, reply) in zip(needed, replies) {
+            if case .error(let text) = reply, ErrorReply(text).isPassing { return Fault(reply: text) }
+            guard case .array(let pair) = reply, let value = pair.last?.text else {
+                return Fault(
+                    .settings,
+                    "does not show its setting \(setting.name), so it may lose what it has confirmed; allow "
+                        + "the user +config|get, \(cure)")
+            }
+            if value != setting.value { changes.append("\(setting.name) \(setting.value)") }
         }
-        if values["appendonly"] == "no" {
-            warnings.append(
-                "Redis has appendonly no: if it restarts, all tasks since its last dump are lost; "
-                    + "set appendonly yes and appendfsync always")
-        } else if let mode = values["appendfsync"], mode != "always" {
-            warnings.append(
-                "Redis has appendfsync \(mode): if it or its machine crashes, the tasks of the last "
-                    + "\(mode == "everysec" ? 2 : 30) seconds can be lost; set appendfsync always")
-        } else if values["no-appendfsync-on-rewrite"] == "yes" {
-            warnings.append(
-                "Redis has no-appendfsync-on-rewrite yes: if its machine crashes during a rewrite, the tasks "
-                    + "and results of the last 30 seconds can be lost; set it to no")
-        }
-        if let policy = values["maxmemory-policy"], policy.hasPrefix("allkeys") {
-            warnings.append(
-                "Redis has maxmemory-policy \(policy): if its memory is full, it can delete the whole state; "
-                    + "set maxmemory-policy noeviction")
-        } else if let policy = values["maxmemory-policy"], policy.hasPrefix("volatile") {
-            warnings.append(
-                "Redis has maxmemory-policy \(policy): if its memory is full, it evicts the key of the "
-                    + "lease, and no task is accepted; set maxmemory-policy noeviction")
-        }
-        return warnings
+        if changes.isEmpty { return nil }
+        return Fault(
+            .settings, "can lose what it has confirmed; set \(changes.joined(separator: " and ")), \(cure)")
     }
 }

@@ -1,7 +1,7 @@
 // A connection carries one pipeline of commands at a time. It is opened when it is needed, and dropped after
 // any failure, so that a late reply is never taken for the answer to another command.
 //
-//     closed ──send──▶ connecting ──▶ greeting (AUTH, SELECT) ──▶ open ──failure, timeout──▶ closed
+//     closed ──send──▶ connecting ──▶ greeting (AUTH, SELECT, CONFIG) ──▶ open ──failure, timeout──▶ closed
 //
 // A slow link is no failure. Each byte of a reply renews the timeout. A request gets time for its size, since
 // buffers on the way hide its progress; meanwhile the kernel ends a connection whose other end is silent.
@@ -31,8 +31,6 @@ final class Connection {
     private let settings: RedisSettings
     private let tls: NIOSSLContext?
     private let loop: any EventLoop
-    /// Is told what the server can lose, each time the connection is opened.
-    private let inspect: (([String]) -> Void)?
     private var channel: (any Channel)?
     /// Counts the dropped channels, whose events are ignored.
     private var generation = 0
@@ -44,13 +42,10 @@ final class Connection {
     private var replies: [Reply] = []
     private var expected = 0
 
-    init(
-        _ settings: RedisSettings, tls: NIOSSLContext?, on loop: any EventLoop, inspect: (([String]) -> Void)?
-    ) {
+    init(_ settings: RedisSettings, tls: NIOSSLContext?, on loop: any EventLoop) {
         self.settings = settings
         self.tls = tls
         self.loop = loop
-        self.inspect = inspect
     }
 
     /// Nil without TLS.
@@ -140,7 +135,7 @@ final class Connection {
         greeting.append(settings.database == 0 ? command("PING") : command("SELECT", "\(settings.database)"))
         // The request waits for these replies: after a failed SELECT it would go to the wrong database.
         isGreeting = true
-        write(greeting + (inspect == nil ? [] : Persistence.questions))
+        write(greeting + (settings.allowsLoss ? [] : Persistence.questions))
     }
 
     private func greeted(_ replies: [Reply]) {
@@ -156,8 +151,8 @@ final class Connection {
             return fail(
                 isMissing ? Fault(.settings, "has no database \(settings.database)") : Fault(reply: text))
         }
+        if let fault = Persistence.fault(Array(replies)) { return fail(fault) }
         isGreeting = false
-        inspect?(Persistence.warnings(Array(replies)))
         if let request { write(request.commands) }
     }
 

@@ -55,14 +55,8 @@ final class Engine {
         scripts = Scripts(cluster: settings.cluster)
         holder = "\(settings.holder) \(String(randomUInt64(), radix: 16))"
         lease = Lease(duration: settings.lease)
-        var logged: [String] = []
-        data = Connection(settings, tls: tls, on: loop) { warnings in
-            for warning in warnings where !logged.contains(warning) {
-                logger.warning("\(warning)", metadata: ["redis": "\(settings.address)"])
-            }
-            logged = warnings
-        }
-        renewals = Connection(settings, tls: tls, on: loop, inspect: nil)
+        data = Connection(settings, tls: tls, on: loop)
+        renewals = Connection(settings, tls: tls, on: loop)
     }
 
     // MARK: Following

@@ -41,8 +41,7 @@ package final class RedisClient: Sendable {
                 do {
                     let open =
                         try connection.value
-                        ?? Connection(
-                            settings, tls: Connection.tlsContext(for: settings), on: loop, inspect: nil)
+                        ?? Connection(settings, tls: Connection.tlsContext(for: settings), on: loop)
                     connection.value = open
                     open.send([command], timeout: timeout) { continuation.resume(returning: $0) }
                 } catch {

@@ -20,6 +20,8 @@ package struct RedisSettings: Sendable, CustomStringConvertible {
     package private(set) var cluster = "default"
     /// How many replicas must have a commit before it is confirmed.
     package private(set) var replicas = 0
+    /// Whether the server may have settings with which it loses what it has confirmed.
+    package var allowsLoss = false
     package let lease: Interval
     /// The name of this scheduler, for people who look at the lease.
     package let holder: String
@@ -29,10 +31,11 @@ package struct RedisSettings: Sendable, CustomStringConvertible {
     package var stallMax = Limits.redisStallMax
     let password: String?
 
-    private static let form = "redis://[USER@]HOST[:PORT][/DATABASE][?cluster=NAME&wait=N&ca=FILE]"
+    private static let form =
+        "redis://[USER@]HOST[:PORT][/DATABASE][?cluster=NAME&wait=N&ca=FILE&allow_loss=yes]"
 
-    /// - Parameter url: `redis://[USER@]HOST[:PORT][/DATABASE][?cluster=NAME&wait=N&ca=FILE]`, or the same
-    ///   with `rediss://` for TLS. The user and the options may contain percent escapes.
+    /// - Parameter url: see `form`, or the same with `rediss://` for TLS. The user and the options may
+    ///   contain percent escapes.
     package init(url: String, password: String?, lease: Interval, holder: String) throws(RedisSettingsError) {
         self.password = password == "" ? nil : password
         self.lease = lease
@@ -107,6 +110,11 @@ package struct RedisSettings: Sendable, CustomStringConvertible {
                 throw RedisSettingsError("ca= in the Redis URL takes a file, and needs rediss:// for TLS")
             }
             caFile = value
+        case "allow_loss":
+            guard value == "yes" || value == "no" else {
+                throw RedisSettingsError("allow_loss= in the Redis URL takes yes or no")
+            }
+            allowsLoss = value == "yes"
         case "password": throw Self.passwordInURL
         default: throw RedisSettingsError("the Redis URL has an unknown option; write \(Self.form)")
         }

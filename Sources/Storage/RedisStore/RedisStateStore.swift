@@ -28,8 +28,7 @@ package final class RedisStateStore: CommitStore {
     private var failure: String?
     private var isClosed = false
 
-    /// Starts to connect. `logger` gets what the scheduler cannot log: settings of Redis with which it can
-    /// lose data, and that the scheduler hangs.
+    /// Starts to connect. `logger` gets what the scheduler cannot log: that it hangs.
     package init(_ settings: RedisSettings, logger: Logger) {
         self.settings = settings
         loop = Self.group.next()

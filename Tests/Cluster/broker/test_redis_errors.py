@@ -139,3 +139,25 @@ def test_a_large_message_over_a_slow_link(shared):
         with swift(cluster, "relay", url + "?lease=60", "slow") as printed:
             assert printed() == ""
         assert [message.value["order"] for message in done.peek()] == [2, 3]
+
+
+@pytest.mark.parametrize(
+    ("options", "cure"),
+    [
+        (("--appendonly", "no", "--appendfsync", "everysec"), "set appendonly yes and appendfsync always"),
+        (("--maxmemory-policy", "volatile-lru"), "set maxmemory-policy noeviction"),
+        (("--rename-command", "CONFIG", ""), "allow the user +config|get"),
+    ],
+)
+def test_a_redis_that_can_lose_messages_is_refused_unless_the_url_allows_it(shared, tmp_path, options, cure):
+    cluster, client, _ = shared
+    words = f"{cure}, or accept the risk with allow_loss=yes in the URL"
+    with RedisServer(tmp_path, *options) as server:
+        allowing = f"{server.url}?allow_loss=yes"
+        with pytest.raises(isthmus.ServiceError, match=re.escape(words)):
+            client.queue("orders", broker=server.url)
+        client.queue("orders", broker=allowing).put(1).result(DEADLINE_SECONDS)
+        with swift(cluster, "try", f"{server.url} {allowing}", "prices") as printed:
+            refused, allowed = printed().splitlines()
+    assert words in refused
+    assert allowed.startswith("works")

@@ -70,7 +70,7 @@ def test_a_failover_on_a_redis_with_tls_and_a_password(cluster: Cluster) -> None
         "--tls-cert-file", certificate, "--tls-key-file", key, "--tls-auth-clients", "no",
         "--requirepass", password, binary=Path(sys.executable).with_name("redis-server"),
     )  # fmt: skip
-    state = f"rediss://localhost:{port}?ca={certificate}"
+    state = f"rediss://localhost:{port}?ca={certificate}&allow_loss=yes"
     eventually(lambda: "Ready to accept" in cluster.log("redis"), "Redis is ready")
     cluster.expected_dead.add("refused")
     start(cluster, "refused", state, "ISTHMUS_REDIS_PASSWORD")

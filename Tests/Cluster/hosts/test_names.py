@@ -119,6 +119,8 @@ def test_redis_and_the_control_api_are_reached_in_either_family(head, listener):
     certificate = CERTIFICATES / "server.crt"
     control = ("--control-listen", f"{listener}:7078", "--control-tokens", "token")
     control += ("--control-certificate", certificate, "--control-key", CERTIFICATES / "server.key")
-    head.scheduler("--state", "redis://both:6379", *control, listen="tcp://127.0.0.1:7077").says("leads")
+    head.scheduler(
+        "--state", "redis://both:6379?allow_loss=yes", *control, listen="tcp://127.0.0.1:7077"
+    ).says("leads")
     access = ("--control", "https://localhost:7078", "--token-file", "token", "--authority", certificate)
     eventually(lambda: head.start(BINARY, "status", *access).wait() == 0, "the command is answered")

@@ -15,13 +15,11 @@ package final class LogRecorder: Sendable {
 
         func log(event: LogEvent) {
             recorder.recorded.withLock { $0.append(event) }
-            recorder.next.withLock { $0.take() }?()
         }
     }
 
     private let level: Logger.Level
     private let recorded = Mutex<[LogEvent]>([])
-    private let next = Mutex<(@Sendable () -> Void)?>(nil)
 
     package init(from level: Logger.Level = .warning) { self.level = level }
 
@@ -30,7 +28,4 @@ package final class LogRecorder: Sendable {
     }
     package var events: [LogEvent] { recorded.withLock { $0 } }
     package var all: [String] { events.map(\.message.description) }
-
-    /// Runs `body` after the next message, on the thread that logs it.
-    package func onNext(_ body: @escaping @Sendable () -> Void) { next.withLock { $0 = body } }
 }

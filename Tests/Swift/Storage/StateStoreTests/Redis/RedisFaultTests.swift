@@ -10,6 +10,7 @@ import Testing
 @Suite(.exclusive, .needs(.redis)) struct RedisFaultTests {
     @Test func aRestartWithFsyncLosesNothing() throws {
         let redis = try RedisServer(RedisServer.durable)
+        redis.allowsLoss = false
         let leader = try Follower.leader(redis)
         try leader.write(commits(0..<5))
         leader.store.replace(with: commits(100..<102))
@@ -36,9 +37,6 @@ import Testing
         try leader.wait("a new lead") { $0.epoch != nil && $0.epoch != epoch }
         #expect(try #require(leader.epoch) > epoch)
         #expect(leader.state == [])
-        #expect(redis.warnings.all.count == 2)
-        #expect(redis.warnings.all.first?.contains("appendonly no") == true)
-        #expect(redis.warnings.all.last?.contains("allkeys-lru") == true)
     }
 
     @Test func aFullRedisThatEvictsTheLeaseCausesNoFailover() throws {
@@ -59,7 +57,6 @@ import Testing
         #expect(try redis.ask("GET", redis.key("lease")).text == nil)
         #expect(try redis.meta("epoch") == "1")
         #expect(leader.dismissals == [])
-        #expect(redis.warnings.all.first?.contains("volatile-lru") == true)
     }
 
     @Test func aPauseEndsTheLeadAndLosesNothing() throws {
@@ -229,7 +226,8 @@ import Testing
         }
         (redis.location, redis.password) = ("rediss://ann@localhost:PORT?ca=\(files).crt", "hers")
         #expect(try Follower.leader(redis).state.count == 3)
-        #expect(redis.warnings.all.contains { $0.contains("does not allow CONFIG GET") })
+        redis.allowsLoss = false
+        #expect(try failure(of: redis).contains("+config|get, or accept the risk with allow_loss=yes"))
     }
 
     private func failure(of redis: RedisServer) throws -> String {

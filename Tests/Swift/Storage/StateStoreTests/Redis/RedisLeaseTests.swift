@@ -1,4 +1,4 @@
-import Dispatch
+import Glibc
 import Posix
 import RedisStore
 import StateStore
@@ -166,18 +166,23 @@ import Testing
         try leader.write(commits(0..<1))
         var standby: Follower? = try Follower(redis)
         try standby?.wait("the commit") { $0.state.count == 1 }
-        let (held, goesOn) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
-        redis.warnings.onNext {
-            held.signal()
-            _ = goesOn.wait(timeout: .now() + 30)
-        }
-        // Each new store warns that this Redis has no persistence.
+        // A new store reads its certificates on the thread that all stores share.
+        let location = redis.location
+        let pipe = redis.folder + "/ca"
+        let made = unsafe mkfifo(pipe, 0o600)
+        try #require(made == 0)
+        redis.location = "rediss://127.0.0.1:PORT?ca=\(pipe)"
         let holder = try Follower(redis)
-        try #require(held.wait(timeout: .now() + 30) == .success)
+        redis.location = location
+        var held: Int32 = -1
+        try eventually(blocking: "the thread reads the pipe") {
+            held = unsafe Glibc.open(pipe, O_WRONLY | O_NONBLOCK | O_CLOEXEC)
+            return held >= 0
+        }
         let due = MonotonicClock.now + .milliseconds(100)
         try eventually(blocking: "the standby's next read is due") { MonotonicClock.now > due }
         standby = nil
-        goesOn.signal()
+        _ = Glibc.close(held)
 
         let later = try Follower(redis)
         try later.wait("the commit") { $0.state.count == 1 }

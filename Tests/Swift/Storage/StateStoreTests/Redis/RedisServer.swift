@@ -15,11 +15,12 @@ final class RedisServer: StoreFixture {
     /// What the next store is opened with.
     var location = "redis://127.0.0.1:PORT"
     var password: String?
+    var allowsLoss = true
     var lease = Interval.seconds(20)
     var stallMax: Interval?
     let warnings = LogRecorder()
 
-    private let folder = NSTemporaryDirectory() + "isthmus-redis-\(String(randomUInt64(), radix: 36))"
+    let folder = NSTemporaryDirectory() + "isthmus-redis-\(String(randomUInt64(), radix: 36))"
     private let options: [String]
     private var process: ChildProcess?
     private var processID: Int32 = 0
@@ -44,6 +45,7 @@ final class RedisServer: StoreFixture {
         var settings = try RedisSettings(
             url: location.replacing("PORT", with: "\(port)"), password: password, lease: lease, holder: "test"
         )
+        settings.allowsLoss = allowsLoss
         settings.snapshotAfterBytes = 4 << 10
         if let stallMax { settings.stallMax = stallMax }
         return RedisStateStore(settings, logger: warnings.logger)

@@ -8,7 +8,10 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from . import limits
 
-_FORM: Final = "redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE][?lease=SECONDS&reconnect_timeout=SECONDS]"
+_FORM: Final = (
+    "redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]"
+    "[?lease=SECONDS&reconnect_timeout=SECONDS&allow_loss=yes]"
+)
 
 
 @dataclass(frozen=True)
@@ -25,6 +28,8 @@ class Address:
     ca_file: str | None
     lease: float
     reconnect_timeout: float
+    #: Whether the server may have settings with which it loses what it has confirmed.
+    allows_loss: bool = False
 
     def __str__(self) -> str:
         host = f"[{self.host}]" if ":" in self.host else self.host
@@ -47,10 +52,12 @@ def parse(url: object) -> Address:
     if not (database.isascii() and database.isdigit() and len(database) <= 5):
         raise _malformed("database")
     options = dict(parse_qsl(parts.query, keep_blank_values=True))
-    if not options.keys() <= {"ca", "lease", "reconnect_timeout"}:
+    if not options.keys() <= {"allow_loss", "ca", "lease", "reconnect_timeout"}:
         raise _malformed("list of options")
     if "ca" in options and (parts.scheme != "rediss" or not options["ca"]):
         raise ValueError("ca= in the broker's URL takes a file, and needs rediss:// for TLS")
+    if options.get("allow_loss", "no") not in ("yes", "no"):
+        raise ValueError("allow_loss= in the broker's URL takes yes or no")
     if parts.username and not parts.password:
         raise ValueError("the broker's URL names a user without a password; write USER:PASSWORD@HOST")
     return Address(
@@ -63,6 +70,7 @@ def parse(url: object) -> Address:
         options.get("ca"),
         _seconds(options, "lease", limits.REDIS_LEASE_SECONDS, limits.REDIS_LEASE_SECONDS_MIN),
         _seconds(options, "reconnect_timeout", limits.REDIS_RECONNECT_SECONDS, 0),
+        options.get("allow_loss") == "yes",
     )
 
 

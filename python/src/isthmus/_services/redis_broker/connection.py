@@ -26,6 +26,15 @@ _ADVICE: Final = {
     "CROSSSLOT": "is part of a Redis Cluster, which queues and topics do not support",
 }
 
+#: The settings with which Redis loses nothing that it has confirmed. Swift's `Persistence` has the same.
+_NEEDED: Final = {
+    "appendonly": "yes",
+    "appendfsync": "always",
+    "no-appendfsync-on-rewrite": "no",
+    "maxmemory-policy": "noeviction",
+}
+_CURE: Final = "or accept the risk with allow_loss=yes in the URL"
+
 
 class Outage(ServiceError):
     """Redis cannot serve at the moment. The request may have been executed."""
@@ -105,6 +114,8 @@ class Connection:
             return self._raw.read_response()
         except (self._errors.RedisError, OSError) as error:
             explained = self._explained(error)
+        except ServiceError as refusal:
+            explained = refusal
         # Raised here, it has no context, which could quote the password.
         self.close()
         raise explained
@@ -113,10 +124,38 @@ class Connection:
         """Each byte of a reply renews the timeout, but buffers on the way hide the progress of a request."""
         if getattr(self._raw, "_sock", None) is None:
             self._raw.connect()
+            if not self._address.allows_loss:
+                self._check_settings()
         opened = getattr(self._raw, "_sock", None)
         seconds = limits.REDIS_REPLY_SECONDS + size // limits.REDIS_BYTES_PER_SECOND_MIN
         if opened is not None and opened.gettimeout() != seconds:
             opened.settimeout(seconds)
+
+    def _check_settings(self) -> None:
+        """Refuse a server that can lose messages. Each new connection may lead to another server."""
+        self._raw.send_packed_command(self._raw.pack_commands([("CONFIG", "GET", name) for name in _NEEDED]))
+        changes = []
+        for name, needed in _NEEDED.items():
+            try:
+                pair = self._raw.read_response()
+            except self._errors.ResponseError as error:
+                if code_of(error) in PASSING:
+                    raise
+                pair = []
+            if not pair:
+                raise ServiceError(
+                    f"Redis at {self._address} does not show its setting {name}, so it may lose what it has "
+                    f"confirmed; allow the user +config|get, {_CURE}",
+                    "invalid",
+                )
+            if pair[-1] != needed.encode():
+                changes.append(f"{name} {needed}")
+        if changes:
+            raise ServiceError(
+                f"Redis at {self._address} can lose what it has confirmed; "
+                f"set {' and '.join(changes)}, {_CURE}",
+                "invalid",
+            )
 
     def run(self, code: Script, keys: list[str], arguments: list[Any]) -> Any:
         """Like `command`, for a script."""
