@@ -241,7 +241,7 @@ def ack_and_pause(address: str, count: int, ready: Callable[[], object]) -> None
 def _start(processes: Processes, name: str, *, is_durable: bool) -> tuple[str, str]:
     """Start a scheduler and a Redis with the same durability. Returns the address and the socket."""
     folder = processes.folder / name
-    state = ["--state", str(folder / "state")] if is_durable else []
+    state = ["--state", str(folder / "state")] if is_durable else ["--no-state"]
     processes.start(name, COMMAND, "scheduler", "--directory", str(folder), *state)
     socket = f"{processes.folder}/{name}-redis.sock"
     processes.start(

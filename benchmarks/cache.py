@@ -113,7 +113,7 @@ def measure(processes: Processes) -> None:
         Row(what, ours, "µs", "Redis", theirs).report()
 
     path, port = start_redis(processes, "redis")
-    processes.start("scheduler", COMMAND, "scheduler", "--directory", str(processes.folder))
+    processes.start("scheduler", COMMAND, "scheduler", "--directory", str(processes.folder), "--no-state")
     processes.wait_until_ready("scheduler")
     address = f"ipc://{processes.folder}/scheduler.ipc"
     start_worker(processes, "first", address)

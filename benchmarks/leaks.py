@@ -138,7 +138,7 @@ def look(processes: dict[str, subprocess.Popen[bytes]]) -> dict[str, Sample]:
 
 
 def start(binary: str, directory: str, is_one: bool) -> dict[str, subprocess.Popen[bytes]]:
-    place = ["--directory", directory]
+    place = ["--directory", directory, "--no-state"]
     if is_one:
         arguments = ["up", *place, "--slots", "2", "--python", sys.executable]
         return {"up": started(binary, Path(directory, "up.log"), *arguments)}

@@ -113,6 +113,14 @@ def library_of(name: str, folder: Path) -> str:
     return str(library)
 
 
+def without_default_state(*arguments: str) -> tuple[str, ...]:
+    """The arguments of a command, with which a scheduler keeps only a state that they name."""
+    has_choice = any(str(word).startswith(("--state", "--no-state", "--embedded")) for word in arguments)
+    if has_choice or arguments[:1] not in (("up",), ("scheduler",)):
+        return arguments
+    return (*arguments, "--no-state")
+
+
 @dataclass
 class Cluster:
     """Starts and stops processes. All processes that it started are stopped when the test ends."""
@@ -124,6 +132,8 @@ class Cluster:
     environment: dict[str, str] = field(default_factory=dict)
     #: The beginning of each command that is started without a prefix of its own.
     prefix: tuple[str, ...] = ()
+    #: Whether a scheduler without `--state` keeps its default journal. Most tests want an empty restart.
+    has_default_state: bool = False
     #: Where the output of the latest process of each name begins, since a restart continues the log.
     _log_starts: dict[str, int] = field(default_factory=dict, init=False)
 
@@ -134,6 +144,8 @@ class Cluster:
     def start(
         self, name: str, *arguments: str, prefix: tuple[str, ...] = (), binary: Path = BINARY
     ) -> subprocess.Popen[bytes]:
+        if not self.has_default_state:
+            arguments = without_default_state(*arguments)
         log = (self.directory / f"{name}.log").open("ab")
         self._log_starts[name] = log.tell()
         process = subprocess.Popen(

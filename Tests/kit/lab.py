@@ -33,7 +33,7 @@ import pytest
 from benchmarks.soak.hosts import network
 
 import isthmus
-from kit.cluster import BINARY, DEADLINE_SECONDS, IMPORT_PATH, children_of, eventually
+from kit.cluster import BINARY, DEADLINE_SECONDS, IMPORT_PATH, children_of, eventually, without_default_state
 from kit.mounts import cover
 from kit.needs import require
 
@@ -171,7 +171,8 @@ class Machine:
 
     def scheduler(self, *arguments, listen="tcp://0.0.0.0:7077"):
         self.give_keys("scheduler.key", "authorized")
-        return self.start(BINARY, "scheduler", "--listen", listen, "--keys", "~/keys", *arguments)
+        command = without_default_state("scheduler", "--listen", listen, "--keys", "~/keys", *arguments)
+        return self.start(BINARY, *command)
 
     def worker(self, *arguments, address=ADDRESS, slots=1, env=None):
         """A worker that has only its own key, and the label `host`."""
@@ -181,7 +182,7 @@ class Machine:
 
     def redis(self):
         require("redis")
-        settings = ("--protected-mode", "no", "--appendonly", "yes", "--save", "")
+        settings = ("--protected-mode", "no", "--appendonly", "yes", "--appendfsync", "always", "--save", "")
         self.start("redis-server", "--bind", self.address, *settings).says("Ready to accept")
         return f"redis://{self.name}:6379"
 

@@ -39,7 +39,7 @@ KILLS = 50
 def _up(processes: Processes, name: str, state: str | None) -> Iterator[IsthmusEngine]:
     place = processes.folder / name
     arguments = ["--directory", str(place), "--slots", str(SLOTS), "--python", sys.executable]
-    processes.start(name, COMMAND, "up", *arguments, *(["--state", state] if state else []))
+    processes.start(name, COMMAND, "up", *arguments, *(["--state", state] if state else ["--no-state"]))
     processes.wait_until_ready(name)
     engine = IsthmusEngine(SLOTS)
     with Client(f"ipc://{place}/scheduler.ipc") as engine.client:

@@ -65,7 +65,7 @@ def serve(client: isthmus.Client, numbers: range) -> None:
 def measure(requests: int, folder: str, is_durable: bool) -> dict[str, list[int]]:
     """The resident memory of each kind of process after each round."""
     address = f"ipc://{folder}/scheduler.ipc"
-    state = ["--state", f"{folder}/state"] if is_durable else []
+    state = ["--state", f"{folder}/state"] if is_durable else ["--no-state"]
     with (
         running("scheduler", "--directory", folder, *state) as scheduler,
         running("worker", "--connect", address, "--slots", "1", "--python", sys.executable) as worker,

@@ -57,6 +57,8 @@ class Cluster:
 def serving(*arguments: str) -> Iterator[dict[str, Any]]:
     """Run a command of Isthmus, and yield the line that it prints when it is ready."""
     command = [COMMAND, *arguments, "--log-level", "warning"]
+    if arguments[0] != "worker" and "--state" not in arguments:
+        command.append("--no-state")
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=os.environ | TASKS_IMPORTABLE) as process:
         try:
             assert process.stdout is not None

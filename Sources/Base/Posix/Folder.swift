@@ -119,6 +119,16 @@ package final class FolderFile {
         return status.st_size
     }
 
+    /// Whether its path still leads to it.
+    package var isInPlace: Bool {
+        var held = stat()
+        var found = stat()
+        guard unsafe fstat(descriptor.rawValue, &held) == 0, unsafe stat(path, &found) == 0 else {
+            return false
+        }
+        return held.st_ino == found.st_ino && held.st_dev == found.st_dev
+    }
+
     /// Reads so many bytes, or fewer if the file ends.
     package func read(_ count: Int, at offset: Int) throws(PosixError) -> [UInt8] {
         var code: Int32 = 0

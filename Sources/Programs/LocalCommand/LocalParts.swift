@@ -23,7 +23,9 @@ struct LocalParts: ParsableArguments, ClusterParts {
         if scheduler.controlListen != nil { throw CommandFailure(missing: "--control-listen") }
         if state.isURL { throw CommandFailure(missing: "--state in Redis") }
         log.bootstrap(isEmbedded: isEmbedded)
-        return Assembly(scheduler: scheduler, store: store, parts: self)
+        var parts = self
+        if !isEmbedded { parts.state = state.withDefaultFolder(for: scheduler) }
+        return Assembly(scheduler: scheduler, store: store, parts: parts)
     }
 
     func apply(to configuration: inout SchedulerConfiguration) { state.apply(to: &configuration) }

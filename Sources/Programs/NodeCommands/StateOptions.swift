@@ -1,8 +1,9 @@
 package import ArgumentParser
-internal import LocalCluster
+package import LocalCluster
 internal import Posix
 package import SchedulerServer
 package import StateStore
+internal import Synchronization
 package import TaskModel
 internal import Wire
 
@@ -10,11 +11,15 @@ internal import Wire
 package struct StateOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Keep accepted tasks and their results in this folder, or in Redis at redis://HOST:PORT. "
-                + "Schedulers with the same state stand by for each other.",
+            "Keep all accepted work, also plain tasks, in this folder, or in Redis at redis://HOST:PORT. "
+                + "Schedulers with the same state stand by for each other. Default: keep jobs, schedules, "
+                + "queues and batches in a folder for this --directory below $XDG_STATE_HOME/isthmus.",
             discussion: "The password of Redis is read from \(StateOptions.passwordVariable).",
             valueName: "dir|url"))
     package var state: String?
+
+    @Flag(help: "Keep nothing: jobs, schedules, queues and batches are lost when the scheduler stops.")
+    var noState = false
 
     @Flag(help: "Go on from the intact part of a damaged state. Damaged files of a journal are kept.")
     var stateRepair = false
@@ -77,15 +82,38 @@ package struct StateOptions: ParsableArguments {
         transform: StoreOptions.memorySize)
     var schedulerMemory: ByteCount?
 
+    /// The folder of a standalone cluster that has neither `--state` nor `--no-state`.
+    private var defaultFolder: String?
+
+    /// Unlike the journal's lock, it also holds between machines that share a home folder.
+    private static let defaultFolderLock = Mutex<FileLock?>(nil)
+
     package static let passwordVariable = "ISTHMUS_REDIS_PASSWORD"
 
     package var isURL: Bool { state.map(Self.isURL) == true }
 
     static func isURL(_ text: String) -> Bool { text.split(separator: "/").first?.hasSuffix(":") == true }
 
-    package var journalFolder: String? { isURL ? nil : state.map(ClusterPlaces.absolute) }
+    package var journalFolder: String? { isURL ? nil : state.map(ClusterPlaces.absolute) ?? defaultFolder }
 
     package init() {}
+
+    /// The options with the default folder of a standalone cluster. That is named after `--directory`, which
+    /// no two running clusters share.
+    package func withDefaultFolder(for scheduler: SchedulerOptions) -> StateOptions {
+        guard state == nil, !noState else { return self }
+        let variable = ClusterPlaces.environment("XDG_STATE_HOME") ?? ""
+        let home = variable.hasPrefix("/") ? variable : ClusterPlaces.absolute("~/.local/state")
+        let directory = scheduler.directory.map(ClusterPlaces.absolute) ?? ClusterPlaces.defaultDirectory
+        let parts = directory.split(separator: "/").filter { $0 != "." }
+        let name = parts.map { $0.replacing("%", with: "%25").replacing("+", with: "%2B") }
+        var options = self
+        // The path of the default directory depends on how the user has logged in.
+        options.defaultFolder =
+            directory == ClusterPlaces.defaultDirectory
+            ? "\(home)/isthmus/default" : "\(home)/isthmus/+\(name.joined(separator: "+"))"
+        return options
+    }
 
     package func validate() throws {
         try OptionChecks.text(state, "--state", "a folder or redis://HOST:PORT")
@@ -95,14 +123,15 @@ package struct StateOptions: ParsableArguments {
         if let resultsSessions, resultsSessions < 1 {
             throw ValidationError("--results-sessions \(resultsSessions): give a whole number from 1")
         }
-        if stateRepair, state == nil {
-            throw ValidationError("--state-repair needs --state")
+        if noState, state != nil || stateRepair {
+            throw ValidationError("--no-state goes with neither --state nor --state-repair")
         }
     }
 
     package func apply(to configuration: inout SchedulerConfiguration) {
         configuration.repairsState = stateRepair
         configuration.leavesSocket = state != nil
+        configuration.storesPlainSessions = state != nil
         if let brokerMemory { configuration.serviceBytesMax = Int(clamping: brokerMemory.bytes) }
         if let resultsRetention { configuration.resultsRetention = resultsRetention }
         if let resultsMax { configuration.resultsBytesMax = Int(clamping: resultsMax.bytes) }
@@ -115,6 +144,28 @@ package struct StateOptions: ParsableArguments {
     package var localOpener: @Sendable () throws -> any CommitStore {
         precondition(!isURL, "the state is in Redis")
         guard let directory = journalFolder else { return { MemoryStore() } }
-        return { [stateRepair] in try JournalStore(directory: directory, repairs: stateRepair) }
+        return { [stateRepair, isDefault = state == nil] in
+            if isDefault { try Self.claim(directory) }
+            return try JournalStore(directory: directory, repairs: stateRepair)
+        }
+    }
+
+    /// Only schedulers that name the same state stand by for each other.
+    private static func claim(_ folder: String) throws(StateError) {
+        let lock: FileLock?
+        do throws(PosixError) {
+            try makePrivateDirectory(folder)
+            lock = try FileLock(path: folder + "/cluster.lock")
+        } catch {
+            throw StateError(
+                "cannot \(error). The state is kept in \(folder): give another folder with --state, or "
+                    + "--no-state to keep nothing")
+        }
+        guard let lock else {
+            throw StateError(
+                "another scheduler runs with the state folder \(folder): stop it, connect to it, or give "
+                    + "this one another --directory")
+        }
+        defaultFolderLock.withLock { $0 = lock }
     }
 }

@@ -121,6 +121,7 @@ package struct SchedulerLoop: ~Copyable {
         tables.beginTurn(at: now)
         recovery.takeStateEvents()
         guard recovery.offered == nil else { return }
+        if isLeader { recovery.stalls.tend() }
         input.takeEvents()
         if shutdown.stopsWithProgram() { return }
         guard isLeader else {
@@ -175,7 +176,7 @@ package struct SchedulerLoop: ~Copyable {
             acceptor.wakeUp, shutdown.stop.wakeUp, objects.ownStore?.port?.wakeUp ?? .distantFuture)
         guard isLeader else { return wakeUp }
         if tables.hasNews { return .origin }
-        wakeUp = min(wakeUp, tables.core.wakeUp ?? .distantFuture, telemetry.reportDue)
+        wakeUp = min(wakeUp, tables.core.wakeUp ?? .distantFuture, telemetry.reportDue, recovery.stalls.due)
         wakeUp = min(wakeUp, outbox.acceptDue, sessions.absenceDue, attempts.direct.offers.reviewDue)
         if hosting.isInUse { wakeUp = min(wakeUp, hosting.servicesDue) }
         if results.batches.isInUse { wakeUp = min(wakeUp, results.batches.batchesDue) }

@@ -42,6 +42,7 @@ package final class Caller {
     /// The fields of its hello that its jobs take over.
     let python: String
     let cloudpickle: String
+    let isInsideTask: Bool
 
     var open: [UInt64: Call] = [:]
     var openBytes = 0
@@ -52,7 +53,11 @@ package final class Caller {
     /// The requests from here to `latest` have all come over this link, and had no reply before.
     private var firstFresh: UInt64 = 1
 
-    package init(_ session: SessionID, _ kind: Kind, python: String? = nil, cloudpickle: String? = nil) {
+    package init(
+        _ session: SessionID, _ kind: Kind, python: String? = nil, cloudpickle: String? = nil,
+        isInsideTask: Bool = false
+    ) {
+        self.isInsideTask = isInsideTask
         self.session = session
         self.kind = kind
         self.python = python ?? ""
@@ -66,6 +71,9 @@ package final class Caller {
         if call.received > 0 { firstFresh = call.request &+ 1 }
         latest = max(latest, call.request)
     }
+
+    /// Nor does a reply that has overtaken others say anything about those.
+    func noteOvertaking() { firstFresh = latest &+ 1 }
 }
 
 /// A call, as its service sees it.

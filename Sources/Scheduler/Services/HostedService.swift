@@ -71,7 +71,7 @@ extension HostedService {
 /// Why a call fails. The message says what to do.
 package struct ServiceFailure: Error, Hashable, Sendable {
     package enum Code: String, Sendable {
-        case invalid, tooLarge, full, limit, lost, cancelled, denied
+        case invalid, tooLarge, full, limit, lost, cancelled, denied, unreachable
     }
 
     package let code: Code
@@ -80,6 +80,13 @@ package struct ServiceFailure: Error, Hashable, Sendable {
     package init(_ code: Code, _ message: String) {
         self.code = code
         self.message = message
+    }
+
+    package func reply(to request: UInt64) -> ServiceReply {
+        let value = NeutralValue(pairs: ["code": .string(code.rawValue), "message": .string(message)])
+        var reply = ServiceReply(request: request, value: value)
+        reply.isError = true
+        return reply
     }
 }
 

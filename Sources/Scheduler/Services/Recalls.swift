@@ -15,7 +15,7 @@ extension Limits {
 struct HeldReplies {
     let caller: Caller
     var tasks: Set<TaskID> = []
-    var replies: [ServiceReply] = []
+    var replies: [(reply: ServiceReply, verb: String?)] = []
     var deadline: Instant
 }
 
@@ -57,7 +57,7 @@ extension ServiceHost {
                     "a worker has not given back \(over.tasks.count) tasks of jobs or schedules that were "
                         + "cancelled, paused or changed; it may still run them")
             }
-            for reply in over.replies { hold(.reply(reply, to: over.caller)) }
+            for (reply, verb) in over.replies { hold(.reply(reply, to: over.caller), answering: verb) }
         }
     }
 

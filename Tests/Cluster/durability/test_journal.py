@@ -14,6 +14,8 @@ from kit.cluster import DEADLINE_SECONDS, Cluster, eventually
 from kit.needs import require
 from kit.power import Power
 
+import isthmus
+
 
 @pytest.fixture
 def state(tmp_path: Path) -> Path:
@@ -102,8 +104,10 @@ def test_nothing_is_accepted_while_the_disk_is_full(cluster: Cluster, state: Pat
     message = rf"cannot write {state}/segment-1 at offset \d+: No space left"
     eventually(lambda: re.search(message, cluster.log("up")), "the log names the file")
     assert re.search(message, cluster.verb("status").stdout)
-    with pytest.raises(TimeoutError):
-        client.flush(0.1)
+    with pytest.raises(isthmus.ClusterError, match=f"may still run.*{message}"):
+        client.flush(DEADLINE_SECONDS)
+    with pytest.raises(isthmus.ServiceError, match=f"had no effect.*{message}"):
+        client.enqueue(abs, -1)
     assert not futures[-1].done()
     ballast.unlink()
     assert [future.result(DEADLINE_SECONDS) for future in futures] == [100_000] * 10
@@ -113,6 +117,11 @@ def test_nothing_is_accepted_while_the_disk_is_full(cluster: Cluster, state: Pat
 def test_a_read_only_directory_is_refused(cluster: Cluster, state: Path) -> None:
     log = refusal(cluster, "up", state, mount="-t tmpfs -o ro,mode=700 none")
     assert f"cannot write to {state}: Read-only file system" in log
+
+
+def test_a_disk_that_is_full_at_the_start_is_refused(cluster: Cluster, state: Path) -> None:
+    log = refusal(cluster, "up", state, mount="-t tmpfs -o size=4k,mode=700 none")
+    assert re.search(rf"the journal in {state} cannot start: .*No space left", log)
 
 
 def test_a_damaged_segment_is_refused_until_it_is_repaired(cluster: Cluster, state: Path) -> None:

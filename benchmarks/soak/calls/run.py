@@ -28,8 +28,7 @@ def start_cluster(processes: Processes, drawn: Plan) -> tuple[dict[str, str], li
     scheduler = ["--directory", str(folder / "sockets"), "--worker-lease", str(plan.AMPLE_SECONDS)]
     worker = ["--slots", "2", "--python", sys.executable, "--memory-pause", "never"]
     store = ["--spill", str(folder), *(["--object-memory", "16MiB"] if drawn.has_small_stores else [])]
-    if drawn.has_state:
-        scheduler += ["--state", str(folder / "state")]
+    scheduler += ["--state", str(folder / "state")] if drawn.has_state else ["--no-state"]
     if any(caller.link == "tcp" for caller in drawn.callers):
         subprocess.run([COMMAND, "keys", "--directory", folder / "keys"], check=True, capture_output=True)
         addresses["tcp"] = f"tcp://127.0.0.1:{free_ports(1)[0]}"

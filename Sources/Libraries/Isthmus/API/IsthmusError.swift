@@ -41,7 +41,8 @@ public enum IsthmusError: Error, Sendable, Hashable {
     case refused(TaskFailure)
     /// The pool did not accept the call, because `maximumWaiting` calls wait. A server should answer 503.
     case poolFull(TaskFailure)
-    /// The task was not submitted because it would exceed a limit of this client, which the text names.
+    /// The task was not submitted because it would exceed a limit of this client, which the text names. From
+    /// `flush`: the scheduler cannot store its state, and may accept the tasks later.
     case limit(String)
     /// An argument cannot be encoded. `path` names the argument and the part of it.
     case argumentNotEncodable(path: String, problem: String)

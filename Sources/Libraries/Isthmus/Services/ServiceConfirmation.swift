@@ -14,7 +14,7 @@ public struct ServiceConfirmation<Value: Sendable>: Sendable {
     /// Whether the answer has arrived, or cannot arrive any more.
     public var isDone: Bool { promise.isDone }
 
-    /// Suspends until the change is confirmed. With `--state`, it has been stored then.
+    /// Suspends until the change is confirmed. A cluster with a state has stored it then.
     ///
     /// - Throws: `ServiceError` if the change was refused; `IsthmusError.sessionLost` or `closed` if it is
     ///   unknown whether it was made; `CancellationError` if the Swift task is cancelled, which does not

@@ -18,17 +18,19 @@ public struct ServiceError: Error, Sendable, Hashable, CustomStringConvertible {
         public static let tooLarge = Code(rawValue: "tooLarge")
         /// The queue is at its bound, and the put did not want to wait.
         public static let full = Code(rawValue: "full")
-        /// Too many calls are open, or the scheduler's memory for services is used up.
+        /// Too many calls are open, the scheduler's memory for services is used up, or its disk has failed.
         public static let limit = Code(rawValue: "limit")
         /// The caller does not hold this message, lock or subscription (any more).
         public static let lost = Code(rawValue: "lost")
+        /// A reader has reached a gap: messages of a topic, or results of a batch, are gone.
+        public static let missed = Code(rawValue: "missed")
         /// The attempt of the task that made the call has ended.
         public static let cancelled = Code(rawValue: "cancelled")
         /// The `timeout` has passed.
         public static let timedOut = Code(rawValue: "timedOut")
         /// The broker, or the consistency of a cache, does not offer this operation.
         public static let unsupported = Code(rawValue: "unsupported")
-        /// Redis cannot be reached. The request may have taken effect.
+        /// Redis cannot be reached, or the state cannot be stored. The request may have taken effect.
         public static let unreachable = Code(rawValue: "unreachable")
     }
 

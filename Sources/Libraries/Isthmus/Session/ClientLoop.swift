@@ -57,6 +57,7 @@ final class ClientLoop: @unchecked Sendable {
     /// When the loop has seen that the client wants to close, and until when it waits for services.
     private var closeAskedAt: Instant?
     private var confirmsBy = Instant.distantFuture
+    private var hasLoggedWaitForRoom = false
     /// The replies of services in the frame that is being read.
     private var replies: [ServiceReply] = []
     private var allowsDirectCalls = false
@@ -298,7 +299,21 @@ final class ClientLoop: @unchecked Sendable {
         confirmsBy = askedAt + session.closingPatience
         guard now >= confirmsBy else { return false }
         confirmsBy = .distantFuture
+        if session.isWaitingForRoom {
+            if !hasLoggedWaitForRoom {
+                session.logger.warning("the client is closing, and waits for room in a full queue or topic")
+            }
+            hasLoggedWaitForRoom = true
+            return false
+        }
         return !session.isDetached || session.unaccepted == 0
+    }
+
+    /// The scheduler repeats this while it cannot accept tasks. Whoever waits for that gives up.
+    private func stalled(_ reason: String) {
+        let what = "the tasks are not confirmed, and may still run, because \(reason)"
+        session.failFlushes(.limit(what))
+        if closeAskedAt != nil, session.isDetached, session.unaccepted > 0 { lose(what, mayRenew: false) }
     }
 
     private func close(_ now: Instant) {
@@ -439,6 +454,7 @@ extension ClientLoop {
             session.take(try DirectOffer(decoding: &body)) { try poller.watch($0, token: Token.direct) }
         case .serviceMessage:
             let message = try ServiceMessage(decoding: &body)
+            if message.service == "state" { return stalled(String(decoding: message.bytes, as: UTF8.self)) }
             if message.service == "warnings" {
                 return logger.warning("\(String(decoding: message.bytes, as: UTF8.self))")
             }

@@ -75,6 +75,13 @@ extension ClientSession {
         if let refusal = state.withLock({ $0.refusal.take() }) { throw refusal }
     }
 
+    func failFlushes(_ error: IsthmusError) {
+        state.withLock { state in
+            for flush in state.flushes { flush.waiter.give(.failure(error)) }
+            state.flushes = []
+        }
+    }
+
     /// - Returns: whether it is the first refusal since the last `flush`.
     func keepForFlush(refusal outcome: ReceivedOutcome) -> Bool {
         state.withLock { state in

@@ -9,7 +9,7 @@ package enum Repetition {
     private static let flags: Set = [
         "--json", "--watch", "--metrics", "--embedded", "--no-python", "--help", "--version", "--wait",
         "--forget", "--mine", "--state-repair", "--purge", "--refill", "--remove", "--once", "--follow",
-        "--dashboard", "--add-gossip", "--commands",
+        "--dashboard", "--add-gossip", "--commands", "--no-state",
     ]
     /// By verb, the names that may be repeated only there. Other verbs take one value for them.
     private static let repeatableInVerb: [String: Set<String>] = [

@@ -10,6 +10,8 @@ package struct ReadyLine: Encodable {
     let pid: Int32
     /// The slots of the worker in the same process, if there is one.
     let slots: Int?
+    /// The folder of the journal, if there is one.
+    var state: String?
     /// The UDP address, if it gossips.
     package var gossip: String?
     /// The URLs of the dashboard, if there is one.

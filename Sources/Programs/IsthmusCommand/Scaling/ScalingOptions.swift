@@ -57,7 +57,7 @@ struct ScalingOptions: ParsableArguments {
         try ChildProcess.requireWatching()
         let site = ScalingSite(
             program: try executablePath(), address: scheduler.addresses.first { $0.hasPrefix("ipc:") } ?? "",
-            state: state.journalFolder.map(ScalingSite.canonical) ?? state.state)
+            state: state.state.map { state.journalFolder.map(ScalingSite.canonical) ?? $0 })
         let configuration =
             try size.map { try hosted($0, worker) ?? local($0, site, worker) } ?? Self.read(autoscale, site)
         if !configuration.settings.isDryRun {

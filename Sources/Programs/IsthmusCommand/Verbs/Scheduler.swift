@@ -21,7 +21,8 @@ struct Scheduler: AsyncParsableCommand {
 
     func run() async throws {
         log.bootstrap()
-        let parts = AllParts(scheduler: scheduler, state: state, options: parts)
+        let parts = AllParts(
+            scheduler: scheduler, state: state.withDefaultFolder(for: scheduler), options: parts)
         try await Assembly(scheduler: scheduler, store: store, parts: parts).runScheduler()
     }
 }

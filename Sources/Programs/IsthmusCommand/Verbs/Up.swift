@@ -33,6 +33,7 @@ struct Up: AsyncParsableCommand {
 
     func run() async throws {
         log.bootstrap(isEmbedded: embedded)
+        let state = embedded ? self.state : self.state.withDefaultFolder(for: scheduler)
         let parts = AllParts(scheduler: scheduler, state: state, options: parts)
         try await Assembly(scheduler: scheduler, store: store, parts: parts)
             .run(with: worker, chunkPort: workerChunkPort, isEmbedded: embedded)

@@ -5,6 +5,9 @@ extension Limits {
     package static let commitBytes = 256 << 10
     /// How much of the state a standby reads before it answers peers and operators again.
     static let commitBytesPerTurnMax = 256 << 10
+    /// How long the store may be in trouble before clients get errors. A disk that is full for a moment, or
+    /// a connection that is opened again, only delays them.
+    static let storePatience = Interval.seconds(2)
     /// How often a worker is told which of its outcomes are stored. It keeps them until then.
     static let recordedInterval = Interval.milliseconds(50)
     /// Frames that a returning worker may send before its `holding`. They wait in memory.

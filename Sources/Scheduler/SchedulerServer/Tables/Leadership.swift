@@ -10,6 +10,8 @@ final class Leadership {
     private(set) var previousEpoch = Epoch(0)
     /// A temporary error of the store.
     private(set) var trouble: String?
+    /// The same, once it has lasted; see `StallWatch`.
+    private(set) var stall: String?
     /// No snapshot is taken before this time. Its pause would delay the peers that look for this leader.
     private(set) var settlesAt = Instant.origin
     private(set) var isStopping = false
@@ -30,6 +32,8 @@ final class Leadership {
     func delaySnapshots(until time: Instant) { settlesAt = time }
 
     func note(trouble: String?) { self.trouble = trouble }
+
+    func note(stall: String?) { self.stall = stall }
 
     func retire() { role = .retired }
 

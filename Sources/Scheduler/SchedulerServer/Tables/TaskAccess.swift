@@ -59,13 +59,7 @@ final class TaskAccess {
     }
 
     static func denial(of call: ServiceCall) -> ServiceReply {
-        let failure = ServiceFailure(.denied, endedText)
-        let value = NeutralValue(pairs: [
-            "code": .string(failure.code.rawValue), "message": .string(failure.message),
-        ])
-        var reply = ServiceReply(request: call.request, value: value)
-        reply.isError = true
-        return reply
+        ServiceFailure(.denied, endedText).reply(to: call.request)
     }
 
     private static func hasTask(_ worker: WorkerPeer?, in tables: Tables) -> Bool {

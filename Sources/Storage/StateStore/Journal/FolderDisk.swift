@@ -30,7 +30,16 @@ package final class FolderDisk: JournalDisk {
         try reporting { try file(name).truncate(to: size) }
     }
 
-    package func sync(_ name: String) throws(StateError) { try reporting { try file(name).sync() } }
+    /// An open file takes writes after it was removed or moved, but the next scheduler would not find them.
+    package func sync(_ name: String) throws(StateError) {
+        let opened = try reporting { try file(name) }
+        try reporting { try opened.sync() }
+        guard opened.isInPlace else {
+            throw StateError(
+                "the state folder \(path), or its file \(name), was removed, moved or replaced: put it back, "
+                    + "or start the scheduler again with what is there")
+        }
+    }
 
     package func rename(_ name: String, to new: String) throws(StateError) {
         try reporting { try folder.rename(name, to: new) }

@@ -54,6 +54,9 @@ package final class Journal {
 
     package var leads: Bool { writer != nil }
 
+    /// Why a step was last blocked.
+    private(set) var lastError: StateError?
+
     /// See `CommitStore.wantsSnapshot`.
     package var wantsSnapshot: Bool { writer?.wantsSnapshot ?? false }
 
@@ -87,6 +90,7 @@ package final class Journal {
             case .ended: return .failed
             }
         } catch {
+            lastError = error
             report(
                 "\(error). Nothing is confirmed until the disk has room and works; the journal keeps trying")
             return .blocked

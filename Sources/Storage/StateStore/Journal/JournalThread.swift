@@ -68,6 +68,10 @@ struct JournalThread: ~Copyable {
             case .failed: return
             case .idle, .blocked: guard closesAt == nil else { return }
             }
+            // Clients would wait for a leader without learning why.
+            if let error = journal.lastError, !journal.leads {
+                return mailbox.post([.failed("the journal in \(folder.path) cannot start: \(error)")])
+            }
             if progress == .blocked {
                 let retry = MonotonicClock.now + Limits.journalRetryDelay
                 while closesAt == nil, MonotonicClock.now < retry, try sleep(until: retry) { receive() }

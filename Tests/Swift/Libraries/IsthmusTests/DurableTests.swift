@@ -1,6 +1,5 @@
 import Foundation
 import Isthmus
-import Synchronization
 import TestSupport
 import TestTraits
 import Testing
@@ -57,6 +56,20 @@ final class DurableCluster {
             """, name: "gated")
 
     private func open(_ gate: Marker) throws { try Data().write(to: URL(fileURLWithPath: gate.path)) }
+
+    @Test func `Nothing is confirmed after the state folder was removed`() async throws {
+        let cluster = try DurableCluster()
+        let client = try await Client(connecting: cluster.address)
+        let folder = "\(cluster.folder)/state"
+        try FileManager.default.removeItem(atPath: folder)
+        _ = try await client.submit(Self.negate, 1, as: Int.self)
+        let flushing = await #expect(throws: IsthmusError.self) { try await client.flush() }
+        #expect(flushing?.description.contains("the state folder \(folder)") == true)
+        let orders = client.queue("orders", of: Int.self)
+        let putting = await #expect(throws: ServiceError.self) { _ = try await orders.put(1).value }
+        #expect(putting?.message.contains("the state folder \(folder)") == true)
+        await client.close()
+    }
 
     @Test func `Everything that is pending goes on after the scheduler was killed`() async throws {
         let (cluster, gate, never) = (try DurableCluster(), Marker(), Marker())
@@ -154,7 +167,7 @@ final class DurableCluster {
         await client.close()
     }
 
-    @Test func `Attaching to a batch that has dropped a result warns`() async throws {
+    @Test func `Attaching to a batch that has dropped a result throws`() async throws {
         let cluster = try DurableCluster()
         cluster.kill()
         try cluster.start(options: ["--results-retention", "0.1"])
@@ -167,17 +180,10 @@ final class DurableCluster {
         try await client.detached(name: "gaps").run { batch in
             _ = try await batch.submit(Self.gated, never.path, 1, as: Int.self)
         }
-        let warnings = Mutex<[String]>([])
-        let observer: @Sendable (String) -> Void = { warning in warnings.withLock { $0.append(warning) } }
-        try await LibraryWarning.$observer.withValue(observer) {
-            for task in try await client.attach("gaps", as: Int.self).prefix(2) { _ = try await task.value }
-            #expect(warnings.withLock { $0.isEmpty })
-            try await eventually("the results are dropped") {
-                try await client.batches().first?.finished == 0
-            }
-            for _ in 0..<2 { #expect(try await client.attach("gaps", as: Int.self).count == 1) }
-        }
-        #expect(warnings.withLock { $0.map { $0.contains("no longer keeps 2 of") } } == [true])
+        for task in try await client.attach("gaps", as: Int.self).prefix(2) { _ = try await task.value }
+        try await eventually("the results are dropped") { try await client.batches().first?.finished == 0 }
+        #expect(try await serviceCode { _ = try await client.attach("gaps", as: Int.self) } == .missed)
+        #expect(try await client.attach("gaps", as: Int.self, skipMissing: true).count == 1)
         try await client.forget("gaps")
         await client.close()
     }

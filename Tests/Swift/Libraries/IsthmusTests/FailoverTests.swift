@@ -47,7 +47,7 @@ final class Programs {
             let arguments = ["--port", "\(port)", "--bind", "127.0.0.1", "--save", ""]
             return try await start("redis", program, arguments, until: "Ready to accept")
         }
-        return "redis://127.0.0.1:\(port)"
+        return "redis://127.0.0.1:\(port)?allow_loss=yes"
     }
 
     func log(_ name: String) throws -> String {
@@ -111,24 +111,26 @@ final class Programs {
         #expect(try programs.log("standby").contains("scheduler leads"))
     }
 
-    @Test func `The client is warned if a recomputed value has another size`() async throws {
-        let (programs, log) = (try Programs(), LogRecorder())
+    @Test func `A value that was read is lost if its recomputation differs`() async throws {
+        let programs = try Programs()
         let isthmus = try Build.binary ?? Build.product("isthmus")
-        let scheduler = ["scheduler", "--directory", programs.folder + "/state", "--worker-lease", "1"]
+        let scheduler = ["scheduler", "--directory=\(programs.folder)/run", "--no-state", "--worker-lease=1"]
         try await programs.start("scheduler", isthmus, scheduler, until: "scheduler listens")
         let address = String(
             try #require(try programs.log("scheduler").firstMatch(of: /ipc:\S+\.ipc/)).output)
         let worker = ["worker", "--slots", "1", "--connect", address, "--python", Build.python ?? "python3"]
         try await programs.start("first", isthmus, worker, until: "{")
-        let client = try await Client(connecting: address, logger: log.logger)
-        let source = "import os\ndef grow(): return bytes((2 << 20) + os.getpid())"
-        let value = try await client.submit(.python(source: source, name: "grow"), as: Data.self)
-        _ = try await value.outcome
+        let client = try await Client(connecting: address)
+        let source = "import os\ndef draw(): return os.urandom(2 << 20)"
+        let value = try await client.submit(.python(source: source, name: "draw"), as: Data.self)
+        #expect(try await value.value.count == 2 << 20)
         programs.kill("first")
         try await programs.start("second", isthmus, worker, until: "{")
         try await eventually("the worker is lost") { try programs.log("scheduler").contains("worker lost") }
-        #expect(try await client.submit(.python("builtins:len"), value, as: Int.self).value > 2 << 20)
-        try await eventually("the warning") { log.all.contains { $0.contains("has another size") } }
+        let error = await #expect(throws: IsthmusError.self) {
+            try await client.submit(.python("builtins:len"), value, as: Int.self).value
+        }
+        #expect(error?.description.contains("its result differs") == true)
         await client.close()
     }
 }

@@ -10,7 +10,7 @@ import Testing
     private static func launch(_ folder: String) throws -> Process {
         let cluster = Process()
         cluster.executableURL = URL(fileURLWithPath: try Build.binary ?? Build.product("isthmus"))
-        cluster.arguments = ["up", "--directory", folder, "--slots", "1", "--drain-timeout", "1s"]
+        cluster.arguments = ["up", "--directory", folder, "--no-state", "--slots", "1", "--drain-timeout=1s"]
         if let python = Build.python { cluster.arguments! += ["--python", python] }
         let output = Pipe()
         cluster.standardOutput = output

@@ -19,6 +19,7 @@ from .._protocol import wire
 from .._protocol.direct import DirectAnswers, Unanswered
 from .._protocol.flow import Uploads
 from .._values.pickling.kept import KeptCalls
+from ..errors import ClusterError
 from .task_table import Callbacks, TaskTable, outcome_lock
 
 #: A record of a frame: the frame, the position of the record in it, and its attachments.
@@ -59,7 +60,7 @@ class Ledger(TaskTable):
         "direct", "engines", "failures", "functions_lock", "has_failed", "has_unfetched", "hosts", "inner",
         "kept", "labels_tasks", "lacking_task", "last_call", "lead_lock", "leaves_tasks", "link_lock",
         "outbox_lock", "questions", "refusal", "released", "releases_large", "reports", "requests", "returns",
-        "sequence", "session", "ships_code", "unanswered", "uploads",
+        "sequence", "session", "ships_code", "stall", "unanswered", "uploads",
     )  # fmt: skip
 
     def __init__(self, call_back: Callable[[Any, Callbacks], None], session: int = 0) -> None:
@@ -121,6 +122,8 @@ class Ledger(TaskTable):
         self.detached = ""
         #: Why the first task since the last `flush` was refused, if the client is detached.
         self.lacking_task = ""
+        #: Why the scheduler cannot accept tasks. Each time that it says so makes a new error.
+        self.stall: ClusterError | None = None
         #: The tasks that stand for tasks of a batch. `submit` adds them.
         self.attached: set[int] = set()
         #: Whether tasks go on after the goodbye, so that it must not overtake their cancellations.

@@ -20,7 +20,7 @@ function stateStore({ durability }, history) {
     if (durability === "none") {
         return card(
             "State store",
-            empty("Tasks end with this scheduler", h("code", "--state"), " keeps them."),
+            empty("Tasks end with this scheduler", h("code", "--no-state"), " keeps nothing."),
         );
     }
     const quantiles = lines(history, COMMITS, (_, statistic) => statistic !== "rate" && statistic);

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from ..._protocol import wire
 from ..._values.outcomes import RawOutcome, head_of
+from ...errors import ClusterError
 from ..future_internals import comes_back
 from ..ledger import Ledger, Received
 from ..task_table import (
@@ -39,6 +40,8 @@ _STATUS_CANCELLED: Final = wire.STATUSES.index("cancelled")
 _STATUS_REFUSED: Final = wire.STATUSES.index("refused")
 _REASON_INITIALIZER: Final = wire.REASONS.index("initializerFailed")
 _REASON_VALUE_LOST: Final = wire.REASONS.index("valueLost")
+#: The service message of a scheduler that cannot store its state begins with this name and its length.
+_STALL: Final = b"\x05state"
 
 
 class _Found:
@@ -170,6 +173,9 @@ class Receiver:
             self._suspension.take(*wire.decode_report(frame, record, attachments))
         elif record.type == wire.DIRECT_OFFER and ledger.direct is not None:
             ledger.direct.offered(frame[record.start : record.end])
+        elif record.type == wire.SERVICE_MESSAGE and frame.startswith(_STALL, record.start):
+            reason = str(frame[record.start + len(_STALL) : record.end], "utf-8", "replace")
+            ledger.stall = ClusterError(f"the tasks are not confirmed, and may still run, because {reason}")
         elif record.type == wire.SERVICE_MESSAGE and self.when_told is not None:
             self.when_told(frame[record.start : record.end])
         elif record.type == wire.BACKENDS:

@@ -62,12 +62,16 @@ def flush(submitter: Submitter, timeout: float | None) -> None:
     last = ledger.sequence
     if not ledger.has_failed:
         engine.push()
-    if not engine.lead.wait_for(Condition(lambda: ledger.has_accepted(last) or ledger.has_failed), left):
+    earlier_stall = ledger.stall
+    is_over = Condition(
+        lambda: ledger.has_accepted(last) or ledger.has_failed or ledger.stall is not earlier_stall
+    )
+    if not engine.lead.wait_for(is_over, left):
         raise FutureTimeoutError(
             f"the scheduler has accepted {min(ledger.accepted, last)} of {last} tasks after {timeout} seconds"
         )
     if not ledger.has_accepted(last):
-        raise _why_ended(submitter)
+        raise ledger.stall if ledger.stall and not ledger.has_failed else _why_ended(submitter)
     raise_if_batch_lacks_task(engine)
 
 
