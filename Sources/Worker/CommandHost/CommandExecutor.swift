@@ -99,7 +99,7 @@ package struct CommandExecutor {
             let grace = Interval.milliseconds(Int64(assignment.graceMilliseconds))
             let invocation = try Invocation(definition, call, environment: environment)
             switch try run(invocation, grace: grace) {
-            case .value(let value): try finish(value, detail: invocation.warning)
+            case .value(let value): try finish(value)
             case .stopped(let reason): channel.finish(reason.outcome)
             case .lost(let why): channel.finish(TaskOutcome(.lost, .executorCrashed, detail: why))
             }
@@ -156,18 +156,18 @@ package struct CommandExecutor {
                 keepAsOutput(output)
                 throw .failed(invocation.program, status, errors: errors)
             }
-            if invocation.isText, String(validating: output, as: UTF8.self) == nil {
-                StandardStream.error.write(
-                    "isthmus: the output of \(invocation.program) is not in UTF-8, so its invalid bytes are "
-                        + "replaced. Leave out text=True to get the bytes\n")
-            }
-            func stream(_ name: String, _ bytes: [UInt8]) -> NeutralPair {
-                NeutralPair(
-                    .string(name),
-                    invocation.isText ? .string(String(decoding: bytes, as: UTF8.self)) : .bytes(bytes))
+            func stream(_ name: String, _ bytes: [UInt8]) throws(CommandProblem) -> NeutralPair {
+                guard invocation.isText else { return NeutralPair(.string(name), .bytes(bytes)) }
+                guard let text = String(validating: bytes, as: UTF8.self) else {
+                    keepAsOutput(output)
+                    throw .notText(invocation.program, stream: name)
+                }
+                return NeutralPair(.string(name), .string(text))
             }
             let code = NeutralPair(.string("returncode"), NeutralValue(status.number))
-            return .value(.map([code, stream("stdout", output), stream("stderr", errors)]))
+            let printed = try stream("stdout", output)
+            let complaints = try stream("stderr", errors)
+            return .value(.map([code, printed, complaints]))
         }
     }
 
@@ -176,13 +176,13 @@ package struct CommandExecutor {
         if driverExited == nil, !printed.isEmpty { StandardStream.output.write(printed) }
     }
 
-    private func finish(_ value: NeutralValue, detail: String) throws(CommandProblem) {
+    private func finish(_ value: NeutralValue) throws(CommandProblem) {
         guard let encoding = try? NeutralEncoding(value) else { throw .tooMuchOutput("the command") }
         if encoding.count >= Limits.sharedResultBytesMin, let segment = try? Self.segment(encoding) {
-            channel.finish(.neutral, value: segment, detail: detail)
+            channel.finish(.neutral, value: segment)
         } else {
             let parts = [TaskOutcome.Part(.value, .neutral, encoding.joined())]
-            channel.finish(TaskOutcome(.value, detail: detail, parts: parts))
+            channel.finish(TaskOutcome(.value, parts: parts))
         }
     }
 

@@ -24,6 +24,13 @@ struct CommandProblem: Error {
                 + "\(Limits.commandOutputBytesMax >> 20) MiB to standard output; let it write to a file")
     }
 
+    static func notText(_ program: String, stream: String) -> CommandProblem {
+        CommandProblem(
+            type: "CommandOutputNotText", reason: .none,
+            message: "the \(stream) of \(program) is not in UTF-8. Leave out text=True to get the bytes, and "
+                + "decode them with the program's encoding")
+    }
+
     /// Clients read the status and the quotation from the message, because only class and message reach the
     /// tasks that depend on this one. So the status is the third word, and the quotation follows the first
     /// line.

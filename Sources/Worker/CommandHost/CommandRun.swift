@@ -25,7 +25,11 @@ struct CommandRun: ~Copyable {
 
     /// The end of standard error, after a line that says so if that is not all.
     var lastErrors: [UInt8] {
-        let kept = errors.suffix(Limits.commandErrorBytesMax)
+        var kept = errors.suffix(Limits.commandErrorBytesMax)
+        if droppedErrorBytes > 0 || kept.count < errors.count {
+            // A cut inside a character would make valid UTF-8 invalid.
+            kept = kept.dropFirst(kept.prefix(3).prefix { UTF8.isContinuation($0) }.count)
+        }
         return OutputPiece.note(missing: droppedErrorBytes + errors.count - kept.count) + Array(kept)
     }
 

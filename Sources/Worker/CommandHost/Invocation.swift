@@ -14,8 +14,6 @@ struct Invocation {
     private(set) var folder: [UInt8] = []
     private(set) var checksStatus = true
     private(set) var isText = false
-    /// For the client, if a setting has no effect.
-    private(set) var warning = ""
     private let areDevicesAssigned: Bool
 
     /// By this variable the worker finds the processes that a killed executor has left behind.
@@ -69,11 +67,11 @@ struct Invocation {
         guard !name.isEmpty, !name.contains(UInt8(ascii: "=")), shown(name) != Self.mark else {
             throw .arguments("a command cannot set the variable \"\(shown(name))\"")
         }
-        if areDevicesAssigned, Self.deviceVariables.contains(shown(name)) {
-            warning =
-                "warning: \(shown(name)) of a command has no effect on workers that offer GPUs: each task "
-                + "sees the GPUs that were assigned to it. Ask for them in the option `resources`"
-            return
+        // An empty list only hides the GPUs. Any other value could select those of other tasks.
+        if areDevicesAssigned, Self.deviceVariables.contains(shown(name)), pair.value != .string("") {
+            throw .arguments(
+                "a command cannot set \(shown(name)) on a worker that offers GPUs: each task sees the GPUs "
+                    + "that were assigned to it. Ask for them in the option `resources`")
         }
         let head = name + [UInt8(ascii: "=")]
         environment.removeAll { $0.starts(with: head) }

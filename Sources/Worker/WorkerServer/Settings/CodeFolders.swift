@@ -6,8 +6,8 @@ final class CodeFolders {
     static let variable = "ISTHMUS_CODE_DIR"
     /// Written after the shipped files, and with the same time as they.
     private static let lastFile = Array("complete".utf8)
-    /// More than a client may ship, so that a larger folder shows some of what tasks have added.
-    private static let searchedEntriesMax = 11_000
+    /// Where executors note the sessions that have used a folder.
+    private static let sessionsFolder = Array("sessions".utf8)
 
     let root: String
     private let name = "worker-" + String(randomUInt64(), radix: 16)
@@ -44,7 +44,9 @@ final class CodeFolders {
             for end in name.indices where name[end] == slash { folders.insert(Array(name[..<end])) }
         }
         let (count, compiled) = (settings.files.count + folders.count + 1, Array("/__pycache__".utf8))
-        let entries = listTree(path, countMax: count) { $0.name.suffix(compiled.count) == compiled[...] }
+        let entries = listTree(path, countMax: count) { entry in
+            entry.name == Self.sessionsFolder || entry.name.suffix(compiled.count) == compiled[...]
+        }
         guard let entries, entries.count == count else { return false }
         let sent = entries.first { $0.name == Self.lastFile }?.modified
         return entries.allSatisfy { entry in
@@ -54,37 +56,29 @@ final class CodeFolders {
         }
     }
 
-    /// Some of the files that tasks have created or changed. Hidden ones and compiled modules are caches.
-    func writtenFiles(in folder: String, _ settings: ProcessSettings) -> [String] {
+    /// Gives up a folder in which tasks have written. It stays for `fetch_files`, until an executor finds it
+    /// too old. Returns its path.
+    func leave(_ folder: String) -> String {
         let path = "\(root)/\(folder)"
-        let slash = UInt8(ascii: "/")
-        let compiled = Array("__pycache__".utf8)
-        var files: [TreeEntry] = []
-        // The files are collected on the way, because a listing that reaches its limit returns nothing.
-        _ = listTree(path, countMax: Self.searchedEntriesMax) { entry in
-            let last = entry.name.split(separator: slash).last ?? []
-            if last.first == UInt8(ascii: ".") || last.elementsEqual(compiled) { return true }
-            if !entry.isFolder { files.append(entry) }
-            return false
-        }
-        let sent = files.first { $0.name == Self.lastFile }?.modified
-        guard fileExists("\(path)/\(String(decoding: Self.lastFile, as: UTF8.self))") else { return [] }
-        let written = files.filter { file in
-            let isNew = file.name != Self.lastFile && settings.files[file.name] == nil
-            return isNew || (sent != nil && file.modified != sent)
-        }
-        return written.map { String(decoding: $0.name.drop { $0 != slash }.dropFirst(), as: UTF8.self) }
+        // Without this mark, the folder stays for longer: its time begins when the worker has ended.
+        try? makePrivateDirectory("\(path)/left")
+        return path
     }
 
-    /// Tasks may have written so much there that the worker must not wait for it.
+    /// A client may ship so many files that the worker must not wait for this.
     func remove(_ folder: String) {
         let path = "\(root)/\(folder)"
         guard own != nil else { return }
         do { try OSThread(name: "isthmus folders") { removeTree(path) }.detach() } catch { removeTree(path) }
     }
 
+    /// Removes all folders but those that were left.
     func removeAll() {
-        if let own { removeTree(own.path) }
+        guard let path = own?.path else { return }
+        for number in 0...count where !fileExists("\(path)/\(number)/left") {
+            removeTree("\(path)/\(number)")
+        }
+        removeEmptyFolder(path)
         own = nil
     }
 }

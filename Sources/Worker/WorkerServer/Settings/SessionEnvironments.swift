@@ -3,8 +3,9 @@
 //
 // Sessions with equal settings share an environment, and so its processes and its folder. But a session does
 // not join one in whose folder tasks have written, unless it descends from one of its users, as the client
-// inside a task does. Such a folder ends with its last user, and so do the processes, which may have its
-// files open. Other environments stay for the next run as long as they have a process.
+// inside a task does. Such an environment ends with its last user, and so do the processes, which may have
+// its files open; the folder stays for `fetch_files`. Other environments stay for the next run as long as
+// they have a process.
 
 import Logging
 import Posix
@@ -14,8 +15,6 @@ import WorkerCore
 extension Limits {
     /// The sessions whose last restart a worker remembers. Another one costs one further restart.
     static let notedRestartsMax = 10_000
-    /// The number of files that the warning about a removed folder names.
-    static let namedWrittenFilesMax = 5
 }
 
 final class SessionEnvironments {
@@ -134,7 +133,7 @@ final class SessionEnvironments {
     func removeUnused(besides living: [ExecutorProcess]) {
         let running = Set(living.map(\.environment))
         for environment in all.values where environment.users.isEmpty && !running.contains(environment.id) {
-            warnOfWrittenFiles(in: environment)
+            leaveWrittenFolder(of: environment)
             if let folder = environment.folder.take() { folders.remove(folder) }
             if environment.keepers.isEmpty { all[environment.id] = nil }
         }
@@ -142,21 +141,14 @@ final class SessionEnvironments {
 
     /// The worker ends.
     func removeFolders() {
-        for environment in all.values { warnOfWrittenFiles(in: environment) }
+        for environment in all.values { leaveWrittenFolder(of: environment) }
         folders.removeAll()
     }
 
-    private func warnOfWrittenFiles(in environment: Environment) {
-        guard let folder = environment.folder else { return }
-        let files = folders.writtenFiles(in: folder, environment.settings).sorted()
-        guard !files.isEmpty else { return }
-        let named = files.prefix(Limits.namedWrittenFilesMax).joined(separator: ", ")
-        let rest = files.count > Limits.namedWrittenFilesMax ? " and more" : ""
-        logger.warning(
-            """
-            files that tasks have written are removed with the copy of their client's folder. Return the \
-            results, or write them to an absolute path
-            """, metadata: ["files": "\(named)\(rest)"])
+    private func leaveWrittenFolder(of environment: Environment) {
+        guard !isAsSent(environment), let folder = environment.folder.take() else { return }
+        let path = folders.leave(folder)
+        logger.info("files that tasks have written stay for a day", metadata: ["folder": "\(path)"])
     }
 
     // MARK: Attempts and executors

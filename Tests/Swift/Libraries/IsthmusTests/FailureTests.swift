@@ -6,6 +6,13 @@ import Testing
 
 /// The errors that a caller receives. Other tasks are not affected.
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct FailureTests {
+    @Test func `Output that is not in UTF-8 is no text`() async throws {
+        let client = try await SharedCluster.client
+        let done = try await client.submit(.command("printf", #"M\374ller"#), as: CommandResult.self).value
+        #expect(done.standardOutput.count == 6)
+        #expect(throws: DecodingError.self) { try done.text }
+    }
+
     @Test func `A failed command has its own case, also as a cause`() async throws {
         let client = try await SharedCluster.client
         let command = try await client.submit(
