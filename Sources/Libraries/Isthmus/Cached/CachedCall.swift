@@ -12,15 +12,24 @@ final class CachedCall: Sendable {
     private let function: TaskRegistry.Function
     private let caching: ResultCaching
     private let initializer: NeutralValue
-    private let note = ClientMutex("")
+    private let headers: [NeutralPair]
+    private let remark = ClientMutex("")
+    /// What the running computation has read that a hit could not check again.
+    private let unseen = ClientMutex<String?>(nil)
 
-    /// - Parameter initializer: the call that has prepared this process for the session.
-    init(_ function: TaskRegistry.Function, _ caching: ResultCaching, initializer: NeutralValue) {
+    /// - Parameters:
+    ///   - initializer: the call that has prepared this process for the session.
+    ///   - headers: those of the caller's hooks on which the result may depend.
+    init(
+        _ function: TaskRegistry.Function, _ caching: ResultCaching, initializer: NeutralValue,
+        headers: [NeutralPair]
+    ) {
         (self.function, self.caching, self.initializer) = (function, caching, initializer)
+        self.headers = headers
     }
 
-    /// For the outcome: "cached", a warning, why a result was computed again or not stored, or nothing.
-    var detail: String { note.withLock { $0 } }
+    /// For the outcome: "cached", why a result was computed again or not stored, or nothing.
+    var detail: String { remark.withLock { $0 } }
 
     func run(_ arguments: CallArguments, isChunked: Bool) async throws -> NeutralValue {
         let name = function.signature.name
@@ -36,7 +45,7 @@ final class CachedCall: Sendable {
         }
         guard isChunked else {
             let (value, isHit) = try await result(of: function.signature.bind(arguments), in: store)
-            if isHit { note.withLock { $0 = "cached" } }
+            if isHit { remark.withLock { $0 = "cached" } }
             return value
         }
         let rowByRow = TaskRegistry.Body.suspending { [self] rows, results in
@@ -67,53 +76,57 @@ final class CachedCall: Sendable {
         if let value = await stored(key, in: store) { return (value, true) }
         let lease = await self.lease(key, in: store)
         defer { lease?.release() }
+        unseen.withLock { $0 = nil }
         var watch = FileWatch()
         let shared = SharedOutputs()
         let value = try await Self.$computing.withValue(self) { try await function.body.call(arguments) }
         // A function may answer a cancellation with a part of its result.
         try Task.checkCancellation()
         let named = try ExecutorContext.summary.get().files.map { NeutralValue.string($0) }
-        let files = watch.states(arguments: named + [initializer] + arguments, result: value)
-        if let warning = await shared.warning(about: watch.outputs) {
-            note.withLock { $0 = warning }
+        var files = watch.states(arguments: named + [initializer] + arguments, result: value)
+        if let path = await shared.invalidateContested(among: watch.outputs) {
+            remark.withLock { $0 = "the result was not stored: another cached call has written \(path) too" }
             return (value, false)
         }
+        if let words = unseen.withLock({ $0 }) ?? watch.unseen {
+            guard caching.ttl != nil else {
+                remark.withLock {
+                    $0 =
+                        "the result was not stored: the call \(words), where a change would not be noticed. "
+                        + "Pass the data as an argument, or set a ttl"
+                }
+                return (value, false)
+            }
+            files.append(FileState(.unseen, ""))
+        }
         guard let libraries = ExecutorContext.laterLibraries() else {
-            note.withLock {
+            remark.withLock {
                 $0 = "the result was not stored: a loaded library has been replaced. Restart the worker"
             }
             return (value, false)
         }
         let result = StoredResult(value, files: files + libraries)
-        if let warning = watch.warning { note.withLock { $0 = "warning: \(warning)" } }
         do {
             if try await lease?.fill(result.encoded(key: key)) == false {
-                note.withLock {
+                remark.withLock {
                     $0 = "the result was not stored: it was cleared or replaced while the call ran"
                 }
             }
         } catch {
-            note.withLock { $0 = "the result was not stored: \(error)" }
+            remark.withLock { $0 = "the result was not stored: \(error)" }
         }
         return (value, false)
     }
 
     /// Call it for a read that a hit could not check again.
-    func warn(ofRead words: String) {
-        // With a time to live, the user has accepted results that are out of date.
-        guard caching.ttl == nil else { return }
-        let warning =
-            "warning: the cached function \(function.signature.name) \(words), but does not run again when "
-            + "the answer changes. Pass the answer or its version as an argument, or set a ttl"
-        note.withLock { $0 = warning }
-    }
+    func note(unseen words: String) { unseen.withLock { $0 = words } }
 
     /// Nil if the store fails. The call then runs all the same.
     private func lease(_ key: String, in store: any ResultStore) async -> (any ResultLease)? {
         do {
             return try await store.lease(key)
         } catch {
-            note.withLock { $0 = "the result was not stored: \(error)" }
+            remark.withLock { $0 = "the result was not stored: \(error)" }
             return nil
         }
     }
@@ -121,11 +134,11 @@ final class CachedCall: Sendable {
     private func stored(_ key: String, in store: any ResultStore) async -> NeutralValue? {
         guard !caching.refresh, let data = try? await store.get(key),
             let result = StoredResult(data, key: key),
-            result.age <= caching.ttl ?? .infinity
+            result.age <= caching.ttl ?? .infinity, caching.ttl != nil || !result.needsLifetime
         else { return nil }
         guard let path = result.changedPath else { return result.value }
-        // In a chunk, an earlier element may have left a warning.
-        note.withLock { if $0.isEmpty { $0 = "computed again: \(path) has changed" } }
+        // In a chunk, an earlier element may have left a remark.
+        remark.withLock { if $0.isEmpty { $0 = "computed again: \(path) has changed" } }
         return nil
     }
 
@@ -135,9 +148,9 @@ final class CachedCall: Sendable {
         {
             arguments[place] = try Self.sorted(arguments[place], isSet: type is any SetAlgebra.Type)
         }
-        let call: [NeutralValue] = [
-            .string(try ExecutorContext.summary.get().digest), .string(function.signature.name), initializer,
-        ]
+        let name = NeutralValue.string(function.signature.name)
+        let named = headers.isEmpty ? name : NeutralValue.array([name, .map(headers)])
+        let call: [NeutralValue] = [.string(try ExecutorContext.summary.get().digest), named, initializer]
         return blake2b128(try NeutralValue.array(call + arguments).encoded()).hexadecimal
     }
 

@@ -18,13 +18,12 @@ enum ExecutorContext {
 
     /// These differ between logins, workers or slots, which should share their results.
     private static let sessionVariables: Set<String> = [
-        "CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "HOME", "HOST", "HOSTNAME", "LOGNAME", "MAIL",
-        "OLDPWD", "PATH", "PWD", "SHELL", "SHLVL", "STY", "TERM", "TMPDIR", "TMUX", "USER", "VIRTUAL_ENV",
+        "CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "HOME", "HOST", "HOSTNAME", "INVOCATION_ID",
+        "JOURNAL_STREAM", "LOGNAME", "MAIL", "OLDPWD", "PATH", "PWD", "PYTEST_CURRENT_TEST", "SHELL", "SHLVL",
+        "STY", "SYSTEMD_EXEC_PID", "TERM", "TMPDIR", "TMUX", "TMUX_PANE", "USER", "VIRTUAL_ENV", "WINDOWID",
         "_",
     ]
     private static let sessionPrefixes = ["CONDA_", "ISTHMUS_", "LD_", "PYTHON", "SSH_", "XDG_"]
-    /// Unlike `#if DEBUG`, this lets every build compile the code for both.
-    private static let isDebugBuild = _isDebugAssertConfiguration()
     /// Linux appends this to the path of a mapped file that has been replaced.
     private static let deleted = " (deleted)"
 
@@ -37,9 +36,8 @@ enum ExecutorContext {
     /// Covers the image that runs, also if a build has replaced its file since.
     static let summary = Result { () throws -> Summary in
         let image = NeutralBuffer(try Data(contentsOf: URL(filePath: "/proc/self/exe")))
-        // A debug build has all names in one piece, and would take seconds for this.
-        let halves = isDebugBuild ? [] : upperHalves(ofConstantsIn: image.array)
-        let variables = start.environment.filter { mayRead($0, image: image, halves: halves) }.sorted()
+        // Swift reads the whole environment at once, so nothing tells which variables a function uses.
+        let variables = start.environment.filter { !isOfSession($0) }.sorted()
         let loaded = loadedLibraries()
         let libraries = start.libraries.map { path -> String in
             // The code of a library that was replaced or cannot be read is unknown, so it equals no other.
@@ -84,39 +82,9 @@ enum ExecutorContext {
         return paths.filter { path in path != executable && !memory.contains { path.hasPrefix($0) } }
     }
 
-    /// The last four bytes of each instruction of x86-64 that loads a 64-bit constant which begins as a text.
-    private static func upperHalves(ofConstantsIn code: [UInt8]) -> Set<[UInt8]> {
-        var halves: Set<[UInt8]> = []
-        // `movabs` is the prefix 0x48 or 0x49, an opcode from 0xB8 to 0xBF, and the constant.
-        for place in 0..<max(0, code.count - 9) {
-            guard code[place] & 0xFE == 0x48, code[place + 1] & 0xF8 == 0xB8 else { continue }
-            let constant: [UInt8] = Array(code[(place + 2)..<(place + 10)])
-            let isText = constant[..<4].allSatisfy { $0 >= 0x20 && $0 < 0x7F }
-            if isText { halves.insert(Array(constant[4...])) }
-        }
-        return halves
-    }
-
-    /// Swift reads the whole environment at once, so only the names in the executable tell what it uses.
-    ///
     /// - Parameter variable: `NAME=value`.
-    private static func mayRead(_ variable: String, image: NeutralBuffer, halves: Set<[UInt8]>) -> Bool {
+    private static func isOfSession(_ variable: String) -> Bool {
         let name = String(variable.prefix { $0 != "=" })
-        if sessionVariables.contains(name) || sessionPrefixes.contains(where: { name.hasPrefix($0) }) {
-            return false
-        }
-        var part = Array(name.utf8)
-        // The optimiser puts a string of up to 15 bytes into the instructions, in pieces.
-        if part.count <= 15 {
-            #if arch(x86_64)
-                part = Array(part.prefix(8))
-                // It may also compute the first piece from another constant with the same upper half.
-                let padded = part + [UInt8](repeating: 0, count: 8 - part.count)
-                if part.count > 4, halves.contains(Array(padded[4...])) { return true }
-            #else
-                return true
-            #endif
-        }
-        return image.withBytes { [part] in occurs(part, in: $0) }
+        return sessionVariables.contains(name) || sessionPrefixes.contains { name.hasPrefix($0) }
     }
 }

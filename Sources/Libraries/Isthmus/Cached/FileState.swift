@@ -22,6 +22,8 @@ struct FileState: Codable, Hashable {
         case listing
         /// Only whether there is a folder, a file or nothing.
         case presence
+        /// Something whose changes cannot be noticed, such as an actor. It has no path.
+        case unseen
     }
 
     let kind: Kind
@@ -38,7 +40,7 @@ struct FileState: Codable, Hashable {
 
     /// Nil if the path is missing or cannot be read.
     private static func state(_ kind: Kind, _ path: String) -> String? {
-        guard let status = FileStatus(path) else { return nil }
+        guard kind != .unseen, let status = FileStatus(path) else { return nil }
         switch kind {
         case .content where status.isFile && status.size <= Limits.cachedFileBytesMax:
             // A file that cannot be read has no state.
@@ -54,7 +56,7 @@ struct FileState: Codable, Hashable {
                 lines += "\0\(time)\0".utf8
             }
             return sum(NeutralBuffer.array(lines))
-        case .content, .presence:
+        case .content, .presence, .unseen:
             return status.isFolder ? "folder" : "file"
         }
     }

@@ -22,7 +22,7 @@ struct FileWatch {
     private let began = Int128(WallClock.sinceUnixEpoch.nanoseconds)
     private let writtenBefore = FileWatch.bytesWritten
     /// Says what a hit will not notice, once `states` has been called.
-    private(set) var warning: String?
+    private(set) var unseen: String?
     /// The files that the call names and that have changed during it, likewise.
     private(set) var outputs: [String] = []
 
@@ -52,9 +52,7 @@ struct FileWatch {
             let entries = FileState.entries(below: path, countMax: isOutput ? .max : countMax)
             changed.formUnion(recentFiles(among: entries ?? [], in: path))
             if entries == nil, !isReturned {
-                warning =
-                    "a cached call names \(path), which has more than \(countMax) entries or unreadable "
-                    + "ones, so it does not run again when they change. Pass their version as an argument"
+                unseen = "names \(path), which has more than \(countMax) entries or unreadable ones"
             }
             let isWhole = entries.map { countsWhole($0, isReturned: isReturned) } ?? false
             states.append(FileState(isWhole ? .listing : .presence, path))
@@ -65,6 +63,8 @@ struct FileWatch {
                 ?? FileState.entries(below: ".", countMax: countMax, isDeep: false)
             changed.formUnion(recentFiles(among: entries ?? [], in: "."))
         }
+        // `SharedOutputs` changes the time of an output to invalidate the results that have it.
+        states += outputs.map { FileState(.stamp, $0) }
         return states + Self.states(ofFiles: files.union(Self.withoutOpenFiles(changed)))
     }
 

@@ -4,9 +4,10 @@ import Wire
 
 extension TaskFunction {
     /// The same Swift function, but an equal call returns the stored result. Calls are equal if they have the
-    /// same executable, shared libraries, arguments and initializer, and the same values of the environment
-    /// variables that the executable names. An error is not stored. A call runs again if a file that its
-    /// arguments or its result name has changed or gone.
+    /// same executable, shared libraries, arguments, initializer and environment, and the same headers of
+    /// hooks apart from the trace context. An error is not stored. A call runs again if a file that its
+    /// arguments or its result name has changed or gone. A call that reads a cache or calls an actor is
+    /// reused only with a `ttl`.
     ///
     /// - Parameters:
     ///   - directory: where the results are, on the machine of the worker; nil: in the cache of the cluster.

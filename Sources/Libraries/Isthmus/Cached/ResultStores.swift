@@ -46,6 +46,9 @@ package struct StoredResult {
     /// A file or folder that the call has read or written, and that is not as the call has left it.
     var changedPath: String? { files.first { !$0.isCurrent }?.path }
 
+    /// Whether only a call with a time to live may reuse it.
+    var needsLifetime: Bool { files.contains { $0.kind == .unseen } }
+
     /// In seconds. A time in the future shows a wrong clock, and counts like one in the past.
     var age: Double { abs(Double(WallClock.sinceUnixEpoch.nanoseconds) - Double(nanoseconds)) / 1e9 }
 

@@ -24,8 +24,10 @@ struct SharedOutputs {
     /// To files and pipes, also by the child processes that have ended.
     private static var bytesWritten: UInt64 { KernelFile("/proc/self/io")["wchar"] ?? 0 }
 
-    /// The detail for the outcome if a file may have another call's content. Call it when the call has ended.
-    func warning(about paths: [String]) async -> String? {
+    /// Returns a file that may have another call's content. Call it when the call has ended.
+    ///
+    /// Each such file gets a new time of modification, which makes the result of the other call a miss.
+    func invalidateContested(among paths: [String]) async -> String? {
         guard !paths.isEmpty else { return nil }
         let written = Self.bytesWritten &- writtenBefore
         var shared: String?
@@ -33,12 +35,12 @@ struct SharedOutputs {
             // A larger file is the work of another process, such as a nested task.
             guard let size = FileStatus(path)?.size, size > 0, UInt64(size) <= written else { continue }
             // Without a cache, the call stores its result unchecked.
-            if let ended = try? await replaceEnd(ofWriterOf: path), ended > began { shared = shared ?? path }
+            guard let ended = try? await replaceEnd(ofWriterOf: path), ended > began else { continue }
+            // This call has written the file, so it may change its time, unless the file has gone.
+            try? FileManager.default.setAttributes([.modificationDate: Date()], ofItemAtPath: path)
+            shared = path
         }
-        return shared.map {
-            "warning: cached calls have written \($0) at the same time, so a stored result may stand for the "
-                + "file of another call. Give each call its own file, and clear the results of the function"
-        }
+        return shared
     }
 
     /// Returns the time that the previous writer has left, or zero.

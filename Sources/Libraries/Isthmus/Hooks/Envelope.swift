@@ -1,6 +1,4 @@
 import FoundationEssentials
-import Logging
-import Synchronization
 import TaskModel
 import Wire
 
@@ -10,7 +8,7 @@ extension Limits {
 }
 
 /// The context that precedes the arguments of a task or the value of a message (docs/internals/context.md).
-/// So it is no part of a definition, of options, or of the key of a cached result.
+/// So it is no part of a definition or of options.
 struct Envelope: Codable, Sendable {
     let headers: [String: String]
     let name: String?
@@ -26,24 +24,16 @@ struct Envelope: Codable, Sendable {
 
     /// These only identify a trace, so no result depends on them.
     private static let traceHeaders: Set<String> = ["traceparent", "tracestate"]
-    private static let hasWarnedOfKey = Atomic(false)
+
+    /// The headers that are a part of the key of a cached result, in the same order in every process.
+    var keyedHeaders: [NeutralPair] {
+        headers.filter { !Self.traceHeaders.contains($0.key) }.sorted { $0.key < $1.key }
+            .map { NeutralPair(.string($0.key), .string($0.value)) }
+    }
 
     /// The bytes for a task that is submitted now. A command has no hooks.
     static func current(for function: TaskFunction, _ options: TaskOptions) throws -> [UInt8] {
         function.kind == .command ? [] : try current(name: options.name, queue: nil)
-    }
-
-    /// Call this for a cached call. Once per process, it names the headers that its key leaves out.
-    static func warnIfNotInKey(_ logger: Logger) {
-        guard !hasWarnedOfKey.load(ordering: .relaxed) else { return }
-        let names = currentHeaders().keys.filter { !traceHeaders.contains($0) }.sorted()
-        guard !names.isEmpty, !hasWarnedOfKey.exchange(true, ordering: .relaxed) else { return }
-        logger.warning(
-            """
-            the context of a cached call (\(names.joined(separator: ", "))) is not part of its key, so calls \
-            with another context get the same result. If the result depends on the context, pass that as an \
-            argument
-            """)
     }
 
     /// The context in which a map was made, while its reader submits further elements.
