@@ -1,6 +1,6 @@
-// Gloo, NCCL and XGBoost let the system choose their ports, and have no setting for them. So this process
-// has a `bind` of its own, which libraries get in place of libc's. It differs only while the rank of a gang
-// has set a variable; see `python/src/isthmus/ml/_gangs/ports.py`.
+// Gloo, NCCL and XGBoost let the system choose their ports, XGBoost listens on all addresses, and they have
+// no settings for that. So this process has a `bind` of its own, which libraries get in place of libc's. It
+// differs only while the rank of a gang has set a variable; see `python/src/isthmus/ml/_gangs/ports.py`.
 //
 // The unsafe code reads socket addresses within the lengths that the caller states.
 
@@ -12,7 +12,7 @@ private typealias Bind = @convention(c) (Int32, UnsafeRawPointer?, UInt32) -> In
 private let plainBind = unsafe unsafeBitCast(
     dlsym(UnsafeMutableRawPointer(bitPattern: -1), "bind"), to: Bind.self)
 
-/// `bind(2)`, for which port 0 of TCP means one of the ports that the rank has named.
+/// `bind(2)`, which keeps a TCP socket that asks for port 0 to the ports and the address of the rank.
 @_cdecl("bind") public func bindToNamedPort(_ socket: Int32, _ address: UnsafeRawPointer?, _ count: UInt32)
     -> Int32
 {
@@ -20,10 +20,14 @@ private let plainBind = unsafe unsafeBitCast(
     guard let given = unsafe address, count >= 4, count <= MemoryLayout<sockaddr_storage>.size,
         case let family = Int32(unsafe given.loadUnaligned(as: UInt16.self)),
         family == AF_INET || family == AF_INET6,
-        unsafe given.loadUnaligned(fromByteOffset: 2, as: UInt16.self) == 0, isStream(socket),
-        let ports = namedPorts()
+        unsafe given.loadUnaligned(fromByteOffset: 2, as: UInt16.self) == 0, isStream(socket)
     else { return unsafe plainBind(socket, address, count) }
     var bytes = unsafe [UInt8](UnsafeRawBufferPointer(start: given, count: Int(count)))
+    let isAnyAddress = family == AF_INET && bytes.dropFirst(4).starts(with: [0, 0, 0, 0])
+    if isAnyAddress, unsafe getenv("ISTHMUS_RANK_LOOPBACK") != nil {
+        bytes.replaceSubrange(4..<8, with: [127, 0, 0, 1])
+    }
+    guard let ports = namedPorts() else { return unsafe plainBind(socket, bytes, count) }
     // With reuse, two ranks could bind one port before either listens. So it is the last resort, for the
     // ports whose connections have ended within the last minute.
     for reuses in [false, true] {

@@ -117,7 +117,7 @@ package struct WorkerOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The TCP ports at which the ranks of gangs listen, such as 7100-7199. Default: free ones.",
+            "TCP ports that gangs may open to other machines, without a key, such as 7100-7199.",
             valueName: "first-last"),
         transform: GangPorts.parse)
     var gangPorts: String?
