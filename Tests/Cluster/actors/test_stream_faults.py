@@ -18,18 +18,17 @@ import isthmus
 COUNT = 20_000
 
 
-def read_on(stream, numbers):
-    numbers.extend(number for number, _ in stream)
-
-
 @pytest.mark.parametrize("victim", ["executor", "worker"])
 @pytest.mark.timing
 def test_after_a_loss_a_stream_resumes_or_ends_with_an_error(cluster, victim):
     cluster.scheduler("--worker-lease", "2")
     cluster.worker(slots=2)
     client = cluster.client()
-    once, again = (client.options(idempotent=flag).stream(tasks.with_process, COUNT) for flag in (None, True))
-    processes = [next(stream)[1] for stream in (once, again)]
+    files = [cluster.directory / name for name in ("once", "again")]
+    once = client.stream(tasks.noting_process, COUNT, files[0])
+    again = client.options(idempotent=True).stream(tasks.noting_process, COUNT, files[1])
+    assert next(once) == next(again) == 0
+    processes = [int(file.read_text()) for file in files]
     if victim == "executor":
         for process in processes:
             os.kill(process, signal.SIGKILL)
@@ -38,9 +37,9 @@ def test_after_a_loss_a_stream_resumes_or_ends_with_an_error(cluster, victim):
         cluster.worker(name="other")
     numbers = [0]
     with pytest.raises(isthmus.ExecutorCrashed if victim == "executor" else isthmus.TaskLost):
-        read_on(once, numbers)
+        numbers.extend(once)
     assert numbers == list(range(len(numbers)))
-    assert [number for number, _ in again] == list(range(1, COUNT))
+    assert list(again) == list(range(1, COUNT))
     # It would wait for the clients of the killed executors.
     cluster.kill("scheduler")
 

@@ -15,7 +15,6 @@ from kit.cluster import DEADLINE_SECONDS, RELEASE, eventually
 import isthmus
 from isthmus import swift
 from isthmus._services.handle import Handle
-from isthmus_bridge.runtime import guests
 
 #: More than a producer may be ahead.
 MANY = 5_000
@@ -173,25 +172,28 @@ def test_a_retry_repeats_no_item(client):
 @pytest.mark.parametrize(
     ("function", "first", "second", "words"),
     [
-        (tasks.twice, [0, 1], [5, 1, 2], "after 2 items, but they differ"),
+        (tasks.twice, [0, 1], [5, 1, 2], "after 2 items, because they differ"),
         (tasks.twice, [0, 1], [1, 0], "they differ"),
-        (tasks.async_twice, [np.zeros(2)], [np.ones(2)], "after 1 items, but they differ"),
+        (tasks.async_twice, [np.zeros(2)], [np.ones(2)], "after 1 items, because they differ"),
         (tasks.twice, [np.zeros(1 << 18), 1], [np.ones(1 << 18), 1], "they differ"),
         (tasks.twice, [0, 1], [0], "it has ended after 1 items"),
         (tasks.async_twice, [0, 1], [], "it has ended after 0 items"),
         (tasks.twice, [*range(3000), np.ones(1 << 18), {"a": np.nan}], None, None),
-        (swift("twice"), [{"a": "0"}, {}], [{"a": "5"}, {}, {}], "after 2 items, but they differ"),
+        (swift("twice"), [{"a": "0"}, {}], [{"a": "5"}, {}, {}], "after 2 items, because they differ"),
         (swift("twice"), [{"a": "0"}, {}], [{}, {"a": "0"}], "they differ"),
         (swift("twice"), [{"a": "0" * (2 << 20)}, {}], [{"a": "1" * (2 << 20)}, {}], "they differ"),
         (swift("twice"), [{}, {}], [{}], "it has ended after 1 items"),
         (swift("twice"), [*[dict.fromkeys("abcdefgh", "")] * 300, {"a": "0" * (2 << 20)}], None, None),
     ],
 )
-def test_a_resumed_stream_warns_if_it_does_not_repeat_itself(client, caplog, function, first, second, words):
-    guests.warn_once.cache_clear()
+def test_a_resumed_stream_fails_if_it_does_not_repeat_itself(client, function, first, second, words):
     second = first if second is None else second
-    list(client.options(retries=1, backoff=0, idempotent=True).stream(function, first, second))
-    assert words in caplog.text if words else "was resumed" not in caplog.text
+    stream = client.options(retries=1, backoff=0, idempotent=True).stream(function, first, second)
+    if words is None:
+        assert len(list(stream)) == len(first)
+    else:
+        with pytest.raises(isthmus.IsthmusError, match=words):
+            list(stream)
 
 
 @pytest.mark.parametrize(

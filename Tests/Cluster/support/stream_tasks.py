@@ -78,6 +78,11 @@ def arrays(sizes):
         yield np.full(size, number, np.uint8)
 
 
+def noting_process(count, path):
+    path.write_text(str(os.getpid()))
+    yield from range(count)
+
+
 def with_process(count):
     for number in range(count):
         yield number, os.getpid()

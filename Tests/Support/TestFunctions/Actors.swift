@@ -16,6 +16,14 @@ private actor Counter {
         return total
     }
 
+    /// Yields the new total, and then nothing for an hour.
+    nonisolated func addAndStall(_ amount: Int) -> AsyncThrowingStream<Int, any Error> {
+        AsyncThrowingStream(unfolding: { @Sendable in
+            if await self.total > 0 { try await Task.sleep(for: .seconds(3_600)) }
+            return await self.add(amount)
+        })
+    }
+
     /// Returns when so many calls are in here at once.
     func meet(_ count: Int) async {
         if gate.count + 1 < count { return await withCheckedContinuation { gate.append($0) } }
@@ -54,6 +62,9 @@ func registerActors(in registry: inout TaskRegistry) {
         try Counter(0)
     } methods: { actor in
         registerMethods(&actor)
+        actor.stream("addAndStall") { (counter: isolated Counter, amount: Int) in
+            counter.addAndStall(amount)
+        }
         actor.checkpoint {
             $0.total
         } restore: {

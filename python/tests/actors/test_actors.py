@@ -7,6 +7,9 @@ import functools
 import itertools
 import os
 import pickle
+import signal
+import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
@@ -17,7 +20,6 @@ from kit.cluster import DEADLINE_SECONDS as WAIT
 from kit.cluster import RELEASE, eventually
 
 import isthmus
-from isthmus_bridge.runtime.guests import warn_once
 
 
 @pytest.fixture(scope="module")
@@ -114,11 +116,59 @@ def test_methods_of_the_class_have_precedence(client):
     assert isinstance(door.close().exception(WAIT), isthmus.ActorEnded)
 
 
+GETTING = """
+import dataclasses, functools, sys
+import isthmus
+
+@dataclasses.dataclass
+class Rules:
+    words: frozenset
+    _limit: int
+
+@dataclasses.dataclass
+class Model:
+    rules: Rules
+    scale: int = 1
+    def predict(self):
+        return BODY
+
+class Other(Model): ...
+
+def get(kind, *args, **kwargs):
+    client = isthmus.get_client()
+    try:
+        return client.actor(kind, *args, **kwargs, name="kept", detached=True, get_if_exists=True)
+    except isthmus.ActorExists:
+        return None
+
+with isthmus.Client(sys.argv[1]) as client:
+    rules = Rules(frozenset("abcdef"), 1)
+    equal = [get(Model, rules), get(Model, scale=1, rules=rules), get(functools.partial(Model, rules), 1)]
+    equal.append(client.submit(get, Model, rules).result())
+    others = [get(Other, rules), get(Model, rules, 2), get(Model, Rules(rules.words, 2))]
+    assert others == [None] * 3
+    print(*{actor and actor.actor_id for actor in equal})
+"""
+
+
+def test_get_if_exists_needs_the_same_class_and_equal_arguments(client):
+    def run(body, seed):
+        command = [sys.executable, "-c", GETTING.replace("BODY", body), client.address]
+        variables = os.environ | {"PYTHONHASHSEED": seed}
+        return subprocess.check_output(command, env=variables, timeout=WAIT, text=True).strip()
+
+    found = [run("1", "1"), run("1", "2"), run("2", "1")]
+    with client.get_actor("kept") as kept:
+        assert found == [kept.actor_id, kept.actor_id, "None"]
+    with client.actor(Notes, client.put(1), name="of a future"), pytest.raises(isthmus.ActorExists):
+        client.actor(Notes, client.put(2), name="of a future", get_if_exists=True)
+
+
 def test_names(client):
     with client.actor(Notes, 1, name="notes", restarts=2) as notes:
         with pytest.raises(isthmus.ActorExists, match="'notes' exists already"):
             client.actor(Notes, name="notes")
-        assert client.actor(Notes, name="notes", get_if_exists=True) == client.get_actor("notes") == notes
+        assert client.actor(Notes, 1, name="notes", get_if_exists=True) == client.get_actor("notes") == notes
         client.cancel_all(running=True)
         assert notes.all().result(WAIT) == [1]
         (status,) = (one for one in client.actors() if one.name)
@@ -174,6 +224,21 @@ def test_a_restart_begins_at_the_last_checkpoint(client, tmp_path, kind, kept):
         assert notes.crash_once(tmp_path / "crashed").result(WAIT) == kept
 
 
+@pytest.mark.parametrize(("kind", "concurrency"), [(Saved, 1), (Saved, 4), (SavedAsync, None)])
+def test_what_a_caller_has_seen_is_in_the_checkpoint(client, kind, concurrency):
+    with client.actor(kind, restarts=2, concurrency=concurrency) as notes:
+        process = notes.run(os.getpid).result(WAIT)
+        stream = notes.add_and_stall.stream("item")
+        assert next(stream) == 1
+        os.kill(process, signal.SIGKILL)
+        with pytest.raises(isthmus.TaskLost):
+            next(stream)
+        process = notes.run(os.getpid).result(WAIT)
+        assert notes.add("value").result(WAIT) == 2
+        os.kill(process, signal.SIGKILL)
+        assert notes.all.options(idempotent=True)().result(WAIT) == ["item", "value"]
+
+
 def test_an_idle_actor_saves_its_checkpoint_in_time(client, tmp_path):
     class Periodic(Saved):
         checkpoint_seconds = 0.02
@@ -193,25 +258,17 @@ def test_a_checkpoint_that_is_too_large_fails_its_call(client):
         notes.add(bytes(9 << 20)).result(WAIT)
 
 
-@pytest.mark.parametrize(("kind", "result"), [(Saved, "pickle"), (Saved, "neutral"), (SavedAsync, "pickle")])
-def test_callers_are_warned_while_periodic_checkpoints_fail(client, caplog, kind, result):
+@pytest.mark.parametrize("kind", [Saved, SavedAsync])
+def test_calls_fail_while_periodic_checkpoints_fail(client, kind):
     class Unsaved(kind):
         checkpoint_seconds = 0.02
 
         def __checkpoint__(self):
             raise OSError("the disk is full")
 
-        def answer(self):
-            return 42
-
-    warn_once.cache_clear()
-    with client.options(result=result).actor(Unsaved) as notes:
-
-        def is_warned():
-            assert notes.answer().result(WAIT) == 42
-            return "Unsaved cannot be saved (OSError), so a restart would lose" in caplog.text
-
-        eventually(is_warned, "the failed checkpoint is logged in the client")
+    with client.actor(Unsaved) as notes:
+        error = eventually(lambda: notes.add(1).exception(WAIT), "a call reports the failed checkpoint")
+        assert "the disk is full" in str(error)
 
 
 def test_a_pool(client):

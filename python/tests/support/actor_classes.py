@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import threading
 
 
 class Notes:
@@ -33,7 +34,9 @@ class Notes:
 
 
 class Saved(Notes):
-    checkpoint_seconds = 0
+    def add_and_stall(self, note):
+        yield Notes.add(self, note)
+        threading.Event().wait()
 
     def __checkpoint__(self):
         return self.notes
@@ -46,6 +49,10 @@ class SavedAsync(Saved):
     async def add(self, note):
         await asyncio.sleep(0)
         return super().add(note)
+
+    async def add_and_stall(self, note):
+        yield Notes.add(self, note)
+        await asyncio.Event().wait()
 
 
 class Gate:

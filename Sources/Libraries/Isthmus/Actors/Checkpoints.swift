@@ -13,6 +13,9 @@ struct CheckpointNotSaved: Error, CustomStringConvertible {
 
 /// Saves and loads the state of the actor in this executor, through the service `actors`.
 actor Checkpoints {
+    /// Those of the actor whose method is running.
+    @TaskLocal static var ofCall: Checkpoints?
+
     private let host: TaskContext
     private let interval: Int
     private let snapshot: @Sendable () async throws -> NeutralValue
@@ -21,6 +24,8 @@ actor Checkpoints {
     private var saved = 0
     /// Only one at a time, so that an older state cannot replace a newer one.
     private var saving: Task<Void, any Error>?
+    /// The state that the scheduler is known to have. An equal one is not sent again.
+    private var stored: EncodedValue?
 
     init(
         of host: TaskContext, every interval: Int,
@@ -38,6 +43,11 @@ actor Checkpoints {
         if calls - saved >= interval { try await saveChanges() }
     }
 
+    /// An item of a stream is an answer too, so it waits for the state if each call does.
+    func itemProduced() async throws {
+        if interval == 1 { try await callEnded() }
+    }
+
     /// Returns when all calls that have ended are in a checkpoint. Concurrent calls share one.
     func saveChanges() async throws {
         let wanted = calls
@@ -53,6 +63,16 @@ actor Checkpoints {
         defer { saving = nil }
         let included = calls
         let state = EncodedValue(.neutral, try NeutralEncoding(try await snapshot()).joined())
+        if state != stored {
+            // A request that fails may still have taken effect.
+            stored = nil
+            try await send(state)
+            stored = state
+        }
+        saved = included
+    }
+
+    private func send(_ state: EncodedValue) async throws {
         let reply = Promise<ServiceReply>()
         // The call names the attempt, so that the scheduler takes nothing from an actor that was replaced.
         _ = try await endpoint.post("save", [:], [state], kind: .awaited, acquires: true) {
@@ -60,7 +80,6 @@ actor Checkpoints {
         }
         await reply.wait()
         _ = try reply.result?.get()
-        saved = included
     }
 
     private var endpoint: ServiceEndpoint {

@@ -55,10 +55,17 @@ struct LivingActor<Instance: Actor>: HostedActor {
         do {
             let own = CallArguments(
                 positional: Array(arguments.positional.dropFirst()), keywords: arguments.keywords)
-            value = try await run(method.body, on: instance, method.signature.bind(own), entered)
+            let bound = try method.signature.bind(own)
+            if let checkpoints {
+                value = try await Checkpoints.$ofCall.withValue(checkpoints) {
+                    try await run(method.body, on: instance, bound, entered)
+                }
+            } else {
+                value = try await run(method.body, on: instance, bound, entered)
+            }
         } catch {
-            // It may have changed the state before it threw. Its own error matters more than that of saving.
-            try? await checkpoints?.callEnded()
+            // It may have changed the state before it threw.
+            try await checkpoints?.callEnded()
             throw error
         }
         try await checkpoints?.callEnded()

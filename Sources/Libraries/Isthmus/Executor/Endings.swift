@@ -12,9 +12,8 @@ extension SwiftExecutor {
         case shared(Segment, detail: String = "")
 
         /// The same with this detail, if it is a value.
-        /// - Parameter guest: the attempt, if it runs side by side with others.
-        func noting(_ detail: String?, guest: AttemptID? = nil) -> Ending {
-            guard let detail = StreamProducer.takeWarning(of: guest) ?? detail else { return self }
+        func noting(_ detail: String?) -> Ending {
+            guard let detail else { return self }
             switch self {
             case .shared(let segment, _): return .shared(segment, detail: detail)
             case .outcome(var outcome):

@@ -38,7 +38,7 @@ extension SwiftExecutor {
         case .ready(let ready): call = ready
         }
         guard let registered = registry.actors[call.name] else {
-            let offered = registry.actors.keys.sorted().joined(separator: ", ")
+            let offered = registry.actors.names.sorted().joined(separator: ", ")
             return Self.failure(
                 "ActorNotFound", .functionNotLoadable,
                 "\(call.name) is a function, not an actor: see `registerActor`. The actors are: \(offered)")
@@ -115,7 +115,7 @@ private final class ConcurrentGuests: Sendable {
                     self.finish(
                         ticket,
                         SwiftExecutor.ending(result, stopped: stop, isChunked: call.isChunked).noting(
-                            call.detail, guest: context.attemptID))
+                            call.detail))
                 })
         }
         return next

@@ -123,6 +123,18 @@ import Testing
         try await counter.kill()
     }
 
+    @Test func `An item of a stream is in the checkpoint`() async throws {
+        let options = ActorOptions(restarts: 1)
+        let counter = try await SharedCluster.client.actor(.swift("SavedCounter"), options: options)
+        let process = try await counter.call("pid", as: Int32.self).value
+        var totals = try await counter.stream("addAndStall", 100, as: Int.self).makeAsyncIterator()
+        #expect(try await totals.next() == 100)
+        kill(process, SIGKILL)
+        #expect((try? await totals.next()) == nil)
+        #expect(try await counter.call("add", 1).value == 101)
+        try await counter.kill()
+    }
+
     @Test func `A map with concurrency has that many calls in one executor`() async throws {
         let client = try await Build.makeEmbedded(slots: 1)
         var tasks: Set<String> = []

@@ -106,10 +106,10 @@ import Testing
     @Test(arguments: [nil, false] as [Bool?])
     func `A stream resumes if its actor repeats calls`(resumes: Bool?) async throws {
         let pool = try await model.pool(size: 1, ActorOptions(restarts: 1, repeatsCalls: true))
-        var tokens = try await pool.stream("tokens", "open", as: Int.self, resumes: resumes)
+        var tokens = try await pool.stream("resumable", "open", as: Int.self, resumes: resumes)
             .makeAsyncIterator()
-        let killed = try #require(try await tokens.next())
-        kill(Int32(killed), SIGKILL)
+        #expect(try await tokens.next() == 0)
+        kill(Int32(model.numbers("starts")[0]), SIGKILL)
         try await eventually("it restarts") { model.numbers("starts").count == 2 }
         model.create("open")
         let next = try? await tokens.next()

@@ -39,6 +39,10 @@ final class PoolModel: Sendable {
                     yield os.getpid()
                     self.hold(gate)
                     yield os.getpid()
+                def resumable(self, gate):
+                    yield 0
+                    self.hold(gate)
+                    yield os.getpid()
                 def double(self, numbers, plus=None):
                     self.note("batches", len(numbers))
                     if -1 in numbers: raise ValueError("negative")

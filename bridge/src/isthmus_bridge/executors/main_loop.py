@@ -120,7 +120,6 @@ class Executor:
         loaded, broken, lines = self._functions.loaded, self._setups.broken, self._log.lines
         keeper, has_changed, unfinished = self._state, self._state.has_changed, task_end.actions
         broken_imports, has_context = cancellation.broken_imports, calls.may_have_context
-        host = guests.host
         watched = resource_watch.watch.sessions
         args: Any
         kwargs: Any
@@ -179,7 +178,7 @@ class Executor:
                         sys.stderr.flush()
                     except Exception:
                         self._flush()
-                    if len(data) < INLINE_BYTES_MAX and not lines and self._streams_work and not host.warning:
+                    if len(data) < INLINE_BYTES_MAX and not lines and self._streams_work:
                         changed = send(data)
                         if changed or has_changed():
                             keeper.restore(changed)
@@ -345,7 +344,7 @@ class Executor:
 
     def host_warning(self) -> str:
         """The detail for the outcome of a guest that has returned a value."""
-        return guests.host.warning
+        return ""
 
     def load(self, item: Work) -> tuple[Any, Sequence[Any], dict[str, Any], int]:
         """The function, the arguments and the codec of the result, for a host."""
@@ -394,11 +393,6 @@ class Executor:
         """End the task. A small `neutral` value stands for all other arguments, and is sent faster."""
         if sys.gettrace() is not None or sys.getprofile() is not None or watch.changed:
             self._state.restore_hooks()
-        if self._actor_of is not None and guests.host.warning and status == endings.VALUE:
-            detail = detail or guests.host.warning
-            if neutral:
-                parts = ((results.VALUE_PART, calls.NEUTRAL, neutral, ()),)
-                neutral = b""
         changed = (
             _isthmus.neutral_value(neutral) if neutral else _isthmus.finish(status, reason, detail, parts)
         )

@@ -125,8 +125,6 @@ class _Host:
         """Its running guests by their tickets, while it takes guests that are not serial."""
         self.actions: list[Callable[[Any], None]] = []
         """See `task_end`."""
-        self.warning = ""
-        """For the clients of the calls that succeed while it is set."""
 
 
 host = _Host()

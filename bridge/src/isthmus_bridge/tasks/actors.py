@@ -26,9 +26,6 @@ __all__ = [
     "resident",
 ]
 
-CHECKPOINT_SECONDS_DEFAULT = 10.0
-"""Little work is lost in this time, and saving even the largest checkpoint takes a small part of it."""
-
 PROBE = ""
 """In place of a method's name: the call by which a pool learns that an actor is ready."""
 
@@ -45,15 +42,15 @@ MODULES_CHECKED_MAX = 1_000
 class _Resident:
     """The actor that lives in this process."""
 
-    __slots__ = ("around", "bind", "ends_with_process", "instance", "is_here")
+    __slots__ = ("bind", "checkpoints", "ends_with_process", "instance", "is_here")
 
     def __init__(self) -> None:
         self.is_here = False
         self.ends_with_process = False
         """Whether its state is that of the process, so that it has not ended before the process has."""
         self.instance: Any = None
-        self.around: Callable[[Callable[[], Any]], Any] | None = None
-        """Makes each call, if the actor has checkpoints."""
+        self.checkpoints: Any = None
+        """The actor's `Checkpoints`, if it has any. They make each call."""
         self.bind: Callable[..., Any] | None = None
         """Builds the arguments of each call from type hints, if those of the constructor were built."""
 
@@ -70,9 +67,9 @@ def call(method: str, /, *args: Any, **kwargs: Any) -> Any:
         raise _not_callable(method)
     if resident.bind is not None:
         args, kwargs = resident.bind(bound, args, kwargs)
-    if resident.around is None:
+    if resident.checkpoints is None:
         return bound(*args, **kwargs)
-    return resident.around(functools.partial(bound, *args, **kwargs))
+    return resident.checkpoints.around(functools.partial(bound, *args, **kwargs))
 
 
 def _answer_probe(needed: tuple[str, ...]) -> dict[str, Any]:
@@ -150,7 +147,7 @@ def checkpoint_period(kind: type) -> float | None:
                 f"{kind.__qualname__} needs an ordinary method {name} for checkpoints: __checkpoint__(self) "
                 "returns the state, and __restore__(self, state) takes it"
             )
-    period = getattr(kind, "checkpoint_seconds", CHECKPOINT_SECONDS_DEFAULT)
+    period = getattr(kind, "checkpoint_seconds", 0)
     if isinstance(period, bool) or not isinstance(period, (int, float)):
         raise TypeError(f"{kind.__qualname__}.checkpoint_seconds is a number of seconds, not {period!r}")
     if not period >= 0:

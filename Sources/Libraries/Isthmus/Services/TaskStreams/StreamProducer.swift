@@ -54,13 +54,6 @@ struct StreamProducer {
     /// The large items that the reader may still need.
     private var kept: [(handle: TaskHandle, taken: Promise<Void>?)] = []
 
-    /// The warnings for the outcomes of running attempts. The key of an attempt that runs alone is nil.
-    private static let warnings = ClientMutex<[AttemptID?: String]>([:])
-
-    static func takeWarning(of guest: AttemptID?) -> String? {
-        warnings.withLock { $0.isEmpty ? nil : $0.removeValue(forKey: guest) }
-    }
-
     /// Takes the ticket off the end of the arguments.
     static func split(_ arguments: [NeutralValue], _ name: String) throws(CallFailure) -> (
         StreamTicket, [NeutralValue]
@@ -98,14 +91,17 @@ struct StreamProducer {
                 count += 1
                 let encoding = try encode(item, count, writing)
                 digest = digest.map { Self.digest(of: encoding, after: $0) }
-                if count > writer.delivered { try await send(encoding) }
+                if count > writer.delivered {
+                    try await Checkpoints.ofCall?.itemProduced()
+                    try await send(encoding)
+                }
                 if count == writer.delivered, let earlier = writer.deliveredDigest, earlier != digest {
-                    warnOfSplice("they differ this time, at least in their encoding")
+                    throw spliceError("they differ this time, at least in their encoding")
                 }
             }
             // Many sequences end without an error when their task is cancelled.
             try Task.checkCancellation()
-            if count < writer.delivered { warnOfSplice("it has ended after \(count) items this time") }
+            if count < writer.delivered { throw spliceError("it has ended after \(count) items this time") }
         } catch {
             if Task.isCancelled {
                 await Task { [writer] in try? await writer.finish(within: Limits.lastItemsTimeout) }.value
@@ -132,13 +128,11 @@ struct StreamProducer {
         return Int64(bitPattern: sum)
     }
 
-    private func warnOfSplice(_ evidence: String) {
-        let guest: AttemptID? = TaskContext.current?.host == nil ? nil : TaskContext.current?.attemptID
-        let text =
-            "warning: the stream of \(name) was resumed after \(writer.delivered) items, but \(evidence), so "
-            + "its reader gets parts of different runs. Let a stream resume only if every run yields the "
-            + "same items"
-        Self.warnings.withLock { $0[guest] = text }
+    private func spliceError(_ evidence: String) -> ServiceError {
+        ServiceError(
+            .lost,
+            "the stream of \(name) cannot resume after \(writer.delivered) items, because \(evidence). Start "
+                + "it again, and let a stream resume only if every run yields the same items")
     }
 
     private func encode<Item>(

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base import client_features
 from isthmus_bridge.pickles.pickling import dump_by_value
-from isthmus_bridge.runtime import guests
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -21,7 +20,7 @@ __all__ = ["Checkpoints"]
 
 
 class Checkpoints:
-    """The checkpoints of one instance. With a period of 0, a call only ends when its state is stored."""
+    """The checkpoints of one instance. With a period of 0, each answer waits until the state is stored."""
 
     def __init__(self, instance: Any, period: float) -> None:
         self._instance = instance
@@ -34,6 +33,8 @@ class Checkpoints:
         self._loop: AbstractEventLoop | None = None
         self._last: tuple[bytes, Any] | None = None
         self._is_changed = False
+        #: Whether the last periodic save has failed. Callers then wait for a save, and so get its error.
+        self._is_failing = False
         self._has_ended = threading.Event()
 
     def begin(self, *, is_serial: bool, loop: AbstractEventLoop | None) -> None:
@@ -54,7 +55,7 @@ class Checkpoints:
             try:
                 value = call()
             except Exception:
-                self._called()
+                self.answering()
                 raise
             if inspect.iscoroutine(value):
                 return self._awaited(value)
@@ -62,16 +63,16 @@ class Checkpoints:
                 return self._iterated(value)
             if inspect.isasyncgen(value):
                 return self._iterated_async(value)
-            self._called()
+            self.answering()
             return value
 
     async def _awaited(self, coroutine: Any) -> Any:
         try:
             value = await coroutine
         except Exception:
-            await self._called_async()
+            await self.answering_async()
             raise
-        await self._called_async()
+        await self.answering_async()
         return value
 
     def _iterated(self, items: Iterator[Any]) -> Iterator[Any]:
@@ -79,25 +80,26 @@ class Checkpoints:
             try:
                 yield from items
             finally:
-                self._called()
+                self.answering()
 
     async def _iterated_async(self, items: Any) -> AsyncIterator[Any]:
         try:
             async for item in items:
-                self._is_changed = True
                 yield item
         finally:
             await items.aclose()
-            await self._called_async()
+            await self.answering_async()
 
-    def _called(self) -> None:
+    def answering(self) -> None:
+        """Call it before a caller gets a value, an error or an item. Raises if the state cannot be saved."""
         self._is_changed = True
-        if not self._period:
+        if not self._period or self._is_failing:
             self._store.wait(self._save())
 
-    async def _called_async(self) -> None:
+    async def answering_async(self) -> None:
+        """Like `answering`, without blocking the event loop."""
         self._is_changed = True
-        if not self._period:
+        if not self._period or self._is_failing:
             await self._store.wait_async(self._save())
 
     def _save(self) -> Any:
@@ -115,18 +117,11 @@ class Checkpoints:
                 continue
             try:
                 self._store.wait(self._save() if self._loop is None else self._save_in(self._loop))
-            except Exception as error:
+            except Exception:
                 self._is_changed = True
-                self._complain(error)
-                # Few callers read the actor's output, and all of them rely on its state. Each client logs
-                # a text once, so this one leaves out the message, which may differ each time.
-                guests.host.warning = (
-                    f"{guests.WARNING}the checkpoint of the actor {type(self._instance).__qualname__} cannot "
-                    f"be saved ({type(error).__name__}), so a restart would lose its changes since the last "
-                    "one. The actor's stderr has the cause"
-                )
+                self._is_failing = True
             else:
-                guests.host.warning = ""
+                self._is_failing = False
 
     def _save_in(self, loop: AbstractEventLoop) -> Any:
         import asyncio
@@ -136,17 +131,13 @@ class Checkpoints:
 
         return asyncio.run_coroutine_threadsafe(save(), loop).result()
 
-    def _complain(self, error: Exception) -> None:
-        name = type(self._instance).__qualname__
-        sys.stderr.write(
-            f"the checkpoint of the actor {name} was not saved: {type(error).__name__}: {error}\n"
-        )
-
     def end(self) -> None:
         """Save once more, because the actor may be moving to another worker."""
         self._has_ended.set()
-        guests.host.warning = ""
         try:
             self._store.wait(self._save())
         except Exception as error:
-            self._complain(error)
+            name = type(self._instance).__qualname__
+            sys.stderr.write(
+                f"the checkpoint of the actor {name} was not saved: {type(error).__name__}: {error}\n"
+            )

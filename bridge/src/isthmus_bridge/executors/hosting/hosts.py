@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import traceback
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import _isthmus
 from isthmus_bridge.executors import work
@@ -13,9 +13,6 @@ from isthmus_bridge.executors.hosting.house import House, Loaded, Loader
 from isthmus_bridge.runtime import finalization, guests
 from isthmus_bridge.tasks import actors, calls
 from isthmus_bridge.tasks.actors import resident
-
-if TYPE_CHECKING:
-    from isthmus_bridge.executors.hosting.checkpoints import Checkpoints
 
 __all__ = ["Host"]
 
@@ -27,7 +24,6 @@ class Host:
 
     def __init__(self, loader: Loader) -> None:
         self._loader = loader
-        self._checkpoints: Checkpoints | None = None
         guests.host.attempt = _isthmus.running()
 
     def serve_tasks(self, mode: int) -> None:
@@ -93,9 +89,9 @@ class Host:
         if period is not None:
             from isthmus_bridge.executors.hosting.checkpoints import Checkpoints
 
-            self._checkpoints = Checkpoints(resident.instance, period)
-            self._checkpoints.begin(is_serial=is_serial, loop=loop)
-            resident.around = self._checkpoints.around
+            checkpoints = Checkpoints(resident.instance, period)
+            checkpoints.begin(is_serial=is_serial, loop=loop)
+            resident.checkpoints = checkpoints
         resident.is_here = True
 
     def _move_out(self) -> Any:
@@ -103,8 +99,8 @@ class Host:
         if not resident.is_here:
             return None
         resident.is_here = False
-        if self._checkpoints is not None:
-            self._checkpoints.end()
+        if resident.checkpoints is not None:
+            resident.checkpoints.end()
         stop = getattr(type(resident.instance), "__stop__", None)
         return None if stop is None else stop(resident.instance)
 
@@ -135,7 +131,7 @@ class Host:
             guests.host.attempt, guests.host.actor, guests.host.is_serial = None, None, False
             if resident.instance is not None:
                 finalization.order_young_objects()
-            resident.instance = resident.around = resident.bind = self._checkpoints = None
+            resident.instance = resident.checkpoints = resident.bind = None
         return resident.ends_with_process
 
 

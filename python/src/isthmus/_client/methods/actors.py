@@ -55,9 +55,8 @@ def actor(
     Each try uses one restart.
 
     The scheduler keeps the last checkpoint until the actor ends. Without `concurrency` or `async` methods,
-    `__checkpoint__` runs between calls, possibly in another thread. If saving fails with `checkpoint_seconds
-    = 0`, the call raises the error. Otherwise the callers log a warning, and the error goes to the actor's
-    `stderr`.
+    `__checkpoint__` runs between calls, possibly in another thread. If saving fails, the call raises the
+    error, although its method has run. After a periodic save has failed, each call saves until one succeeds.
 
     Args:
         cls: a class, a function that returns the object, or `swift(name)`.
@@ -72,8 +71,9 @@ def actor(
             client's tasks.
         repeat_calls: whether to repeat a call that may have run when the process died. This is the default of
             the option `idempotent` for calls from any client.
-        get_if_exists: if an actor has this name, return it, whatever its arguments and settings. A warning
-            tells you if it has another class.
+        get_if_exists: if an actor has this name, return it. It keeps its settings. Raises `ActorExists` if a
+            Swift client has made it, or if its class or arguments differ. A class counts with its module,
+            its name and its own methods, an argument with all that its pickle has, and a future by its task.
         ordered: with False, a call that waits for futures among its arguments does not hold up later calls.
             If the constructor may take this keyword, it gets the value: if it has such a parameter or
             `**kwargs`, or is written in Swift. Say `ordered=isthmus.UNORDERED` in that case.

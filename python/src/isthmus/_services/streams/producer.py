@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from isthmus_bridge import cancellation
 from isthmus_bridge.tasks import calls
+from isthmus_bridge.tasks.actors import resident
 
 from ..._base import current
 from ..._base.function_names import function_name
@@ -86,6 +87,7 @@ def _run(ticket: Ticket, items: Iterator[Any], name: str) -> Any:
 
 def _send(writer: Writer, items: Iterator[Any], delivered: Delivered, is_neutral: bool) -> Any:
     number = 0
+    checkpoints = resident.checkpoints
     while True:
         try:
             item = next(items)
@@ -99,6 +101,8 @@ def _send(writer: Writer, items: Iterator[Any], delivered: Delivered, is_neutral
             if number == delivered.count:
                 delivered.compare_digest(writer.digest)
             continue
+        if checkpoints is not None:
+            checkpoints.answering()
         if not isinstance(payload, bytes):
             writer.add_large(payload)
         elif not writer.add(payload):
@@ -155,6 +159,7 @@ async def _run_in_loop(ticket: Ticket, made: Awaitable[Any] | Any, name: str) ->
 
 async def _send_in_loop(writer: Writer, items: Any, delivered: Delivered, is_neutral: bool) -> Any:
     number, is_async = 0, isinstance(items, AsyncIterator)
+    checkpoints = resident.checkpoints
     while True:
         try:
             item = await anext(items) if is_async else next(items)
@@ -170,6 +175,8 @@ async def _send_in_loop(writer: Writer, items: Any, delivered: Delivered, is_neu
             if not number % limits.ITEMS_PER_WRITE_MAX:
                 await asyncio.sleep(0)
             continue
+        if checkpoints is not None:
+            await checkpoints.answering_async()
         if not isinstance(payload, bytes):
             await asyncio.to_thread(writer.add_large, payload)
         elif not writer.add(payload):

@@ -1,14 +1,13 @@
-"""Warns when a stream resumes, and its generator does not repeat what the earlier attempt has delivered."""
+"""Fails a stream that resumes, and whose generator does not repeat what the earlier attempt has delivered."""
 
 from __future__ import annotations
 
 import zlib
 from typing import Any
 
-from isthmus_bridge.runtime import guests
-
 from ..._protocol import service_records as records
 from ..._protocol import wire
+from ...errors import TaskLost
 from ..call import Call
 
 
@@ -31,15 +30,15 @@ class Delivered:
     def compare_digest(self, digest: int | None) -> None:
         """The generator has yielded as many items again, and these have this digest."""
         if self._digests and digest not in self._digests:
-            self._warn("they differ this time, at least in their encoding")
+            raise self._error("they differ this time, at least in their encoding")
 
     def compare_count(self, count: int) -> None:
         """The generator has ended after `count` items."""
         if count < self.count:
-            self._warn(f"it has ended after {count} items this time")
+            raise self._error(f"it has ended after {count} items this time")
 
-    def _warn(self, evidence: str) -> None:
-        guests.warn_client(
-            f"the stream of {self._name} was resumed after {self.count} items, but {evidence}, so its reader "
-            "may get parts of different runs. Say idempotent=True only if every run yields the same items"
+    def _error(self, evidence: str) -> TaskLost:
+        return TaskLost(
+            f"the stream of {self._name} cannot resume after {self.count} items, because {evidence}. Start "
+            "it again, and say idempotent=True only if every run yields the same items"
         )

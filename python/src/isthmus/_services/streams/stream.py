@@ -59,7 +59,7 @@ class Stream(Generic[T_co]):
     `--state` it is also stored. `isthmus results` lists unread large items as a batch. If they are lost
     together with their task, the stream fails with `ValueLost`.
 
-    The check of a resumed stream can warn without cause, because equal sets can have different checksums.
+    The check of a resumed stream can fail without cause, because equal sets can have different checksums.
     """
 
     def __init__(self, view: AnyView, reader: Reader) -> None:
