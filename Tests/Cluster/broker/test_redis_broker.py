@@ -124,9 +124,20 @@ def test_plain_clients_publish_and_subscribe(client, server, plain, name):
     with prices.subscribe(timeout=SECONDS) as subscription:
         plain.xadd(f"isthmus:topic:{name}", {"json": "["})
         plain.xadd(f"isthmus:topic:{name}", {"json": "1"})
+        with pytest.raises(isthmus.ServiceError, match="cannot be decoded"):
+            next(subscription)
         assert (next(subscription), subscription.missed) == (1, 1)
     assert prices.publish(b"two").result(SECONDS) == 0
     assert plain.xrevrange(f"isthmus:topic:{name}", count=1)[0][1][b"bytes"] == b"two"
+
+
+def test_a_slow_subscriber_gets_an_error_at_the_gap(client, server, name):
+    topic = client.topic(name, broker=server.url)
+    with topic.subscribe(timeout=SECONDS) as values:
+        topic.publish_many(bytes([number]) * (7 << 20) for number in range(10)).result(SECONDS)
+        with pytest.raises(isthmus.ServiceError, match="has missed 1 messages"):
+            next(values)
+        assert (next(values)[0], values.missed) == (1, 1)
 
 
 class Touch:

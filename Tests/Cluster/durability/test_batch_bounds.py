@@ -14,8 +14,6 @@ from kit.state import lines, up
 import isthmus
 from isthmus._tasks import batches
 
-pytestmark = pytest.mark.filterwarnings("error:the batch .* no longer keeps")
-
 
 def names(client: isthmus.Client) -> list[str]:
     return [batch.name for batch in client.batches()]
@@ -118,7 +116,7 @@ def test_a_result_that_has_given_way_keeps_its_place_as_an_error(cluster):
     assert len(client.attach("web")) == 1
 
 
-def test_attach_warns_of_dropped_results_also_after_a_restart(cluster):
+def test_attach_fails_for_dropped_results_also_after_a_restart(cluster):
     up(cluster, "--results-retention", "0.1")
     client = cluster.client()
     with client.detached("night") as batch:
@@ -128,27 +126,30 @@ def test_attach_warns_of_dropped_results_also_after_a_restart(cluster):
     eventually(lambda: settled(client), "the tasks end")
     assert client.attach("night")[0].result(DEADLINE_SECONDS) == 2
     eventually(lambda: client.batches()[0].finished == 1, "the fetched result is dropped")
-    with pytest.warns(RuntimeWarning, match="no longer keeps 1 of its tasks") as caught:
-        assert len(client.attach("night")) == 1
-    assert caught[0].filename == __file__
+    with pytest.raises(isthmus.ServiceError, match="no longer keeps 1 of its tasks"):
+        client.attach("night")
+    assert "pass --skip-missing" in cluster.verb("results", "night").stderr
     kill_when_stored(cluster, client)
     up(cluster)
-    with pytest.warns(RuntimeWarning, match="no longer keeps 1 of its tasks"):
-        assert len(client.attach("night")) == 1
+    with pytest.raises(isthmus.ServiceError, match="no longer keeps 1 of its tasks"):
+        client.attach("night")
+    assert len(client.attach("night", skip_missing=True)) == 1
+    assert len(cluster.listing("results", "night", "--skip-missing")["tasks"]) == 1
     client.forget("night")
     request(client, "night")
     assert len(client.attach("night")) == 1
 
 
-def test_attach_warns_of_fetched_sessions_that_have_given_way(cluster):
+def test_attach_fails_for_fetched_sessions_that_have_given_way(cluster):
     up(cluster, "--results-sessions", "2")
     client = cluster.client()
     for number in range(2):
         request(client, "web", number)
         assert client.attach("web")[-1].result(DEADLINE_SECONDS) == 2 * number
     request(client, "web")
-    with pytest.warns(RuntimeWarning, match="no longer keeps 1 of its tasks"):
-        assert len(client.attach("web")) == 2
+    with pytest.raises(isthmus.ServiceError, match="no longer keeps 1 of its tasks"):
+        client.attach("web")
+    assert len(client.attach("web", skip_missing=True)) == 2
 
 
 def test_sessions_with_unfinished_tasks_do_not_give_way(cluster: Cluster) -> None:

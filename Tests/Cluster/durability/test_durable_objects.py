@@ -5,6 +5,7 @@ from __future__ import annotations
 import concurrent.futures
 import os
 import random
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -27,6 +28,7 @@ from kit.stores import (
     stores,
     wait_until_empty,
 )
+from write_digests import DIGESTS, SIZE
 
 import isthmus
 
@@ -228,6 +230,19 @@ def test_values_that_are_put_cannot_fill_the_memory_of_the_scheduler(cluster: Cl
     assert client.submit(number_of, values[0]).result(DEADLINE_SECONDS) == 1
 
 
+@pytest.mark.parametrize("version", sorted(path.name for path in DIGESTS.iterdir()))
+def test_a_recorded_value_does_not_change_under_the_next_scheduler(cluster: Cluster, version: str) -> None:
+    shutil.copytree(DIGESTS / version, cluster.directory / "state").chmod(0o700)
+    start(cluster, "--client-lease", "3", "--worker-lease", "1", "--results-expiry", "never")
+    start_workers(cluster, "first")
+    client = cluster.client()
+    (batch,) = eventually(client.batches, "the absent client's session becomes a batch")
+    constant, drawn = client.attach(batch.name)
+    assert constant.result(DEADLINE_SECONDS).stdout == bytes(SIZE)
+    with pytest.raises(isthmus.ValueLost, match="its result differs"):
+        drawn.result(DEADLINE_SECONDS)
+
+
 def test_a_value_that_was_put_is_fetched_once_and_never_lost(cluster: Cluster) -> None:
     up(cluster)
     eventually(cluster.nodes, "its own worker joins")
@@ -267,8 +282,9 @@ def test_the_results_of_a_lost_client_are_kept_within_the_limit(cluster: Cluster
     eventually(lambda: [batch.finished for batch in client.batches()] == [2], "the oldest ones are dropped")
     eventually(lambda: stores(client)["first"].objects == 2, "their objects are freed")
     name = client.batches()[0].name
-    with pytest.warns(RuntimeWarning, match="no longer keeps 4 of its tasks"):
-        futures = client.attach(name)
+    with pytest.raises(isthmus.ServiceError, match="no longer keeps 4 of its tasks"):
+        client.attach(name)
+    futures = client.attach(name, skip_missing=True)
     assert [number_of(future.result(DEADLINE_SECONDS)) for future in futures] == [4, 5]
     del futures
     lose(cluster, "first")

@@ -8,7 +8,7 @@ from write_counts import drop_a_result_and_revoke_a_key, listening
 
 import isthmus
 
-OLD_KEY = "admits keys that an earlier leader no longer admitted"
+OLD_KEY = "lists revoked keys, which stay refused"
 
 
 def adds_a_snapshot(cluster, client):
@@ -33,8 +33,9 @@ def test_a_new_leader_warns_of_a_dropped_session_and_of_a_revoked_key(cluster, v
         cluster.scheduler("--state", str(state), "--results-expiry", "never", *listening(keys))
         cluster.worker()
         with isthmus.Client(cluster.address) as client:
-            with pytest.warns(RuntimeWarning, match="no longer keeps 1 of its tasks"):
-                kept = client.attach("night")
+            with pytest.raises(isthmus.ServiceError, match="no longer keeps 1 of its tasks"):
+                client.attach("night")
+            kept = client.attach("night", skip_missing=True)
             assert len(kept) == 2
             if version is None and authorized == current:
                 eventually(lambda: adds_a_snapshot(cluster, client), "a snapshot is taken")

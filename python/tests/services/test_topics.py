@@ -9,6 +9,8 @@ import pytest
 from kit.cluster import eventually
 from service_support import PATIENCE, fresh
 
+import isthmus
+
 
 @pytest.fixture
 def topic(cluster):
@@ -38,11 +40,14 @@ def test_a_subscription_ends_after_its_timeout_or_when_it_is_dropped(topic):
     eventually(lambda: topic.publish(1).result() == 0, "it has ended")
 
 
-def test_a_message_that_cannot_be_decoded_is_missed(topic, caplog):
-    with topic.subscribe() as values:
+def test_a_message_that_cannot_be_decoded_is_an_error_unless_it_may_be_dropped(topic):
+    with topic.subscribe() as values, topic.subscribe("drop") as dropping:
         topic.publish_many([1, Unloadable(), 3])
-        assert (next(values), next(values), values.missed) == (1, 3, 1)
-    assert "no number" in caplog.text
+        assert (next(dropping), next(dropping), dropping.missed) == (1, 3, 1)
+        assert next(values) == 1
+        with pytest.raises(isthmus.ServiceError, match="no number"):
+            next(values)
+        assert (next(values), values.missed) == (3, 1)
 
 
 def test_an_idle_subscriber_lets_the_scheduler_free_its_messages(topic):
@@ -66,11 +71,15 @@ def test_a_coroutine_subscribes(topic):
     assert asyncio.run(main()) == "abc"
 
 
-def test_a_slow_subscriber_is_told_how_many_it_has_missed(topic, caplog):
+def test_a_slow_subscriber_gets_an_error_at_the_gap_unless_it_drops_messages(topic):
     # Its credit and the scheduler's log hold 64 of these each.
-    with topic.subscribe() as values:
+    with topic.subscribe() as values, topic.subscribe("drop") as dropping:
         topic.publish_many(bytes([number]) * (1 << 20) for number in range(140)).result()
-        seen = [value[0] for value in itertools.takewhile(lambda value: value[0] < 139, values)]
+        before = []
+        with pytest.raises(isthmus.ServiceError, match="is too slow") as caught:
+            before.extend(value[0] for value in values)
+        assert (caught.value.code, before) == ("missed", list(range(len(before))))
+        assert next(values)[0] == len(before) + values.missed
+        seen = [value[0] for value in itertools.takewhile(lambda value: value[0] < 139, dropping)]
     assert seen == sorted(set(seen))
-    assert 0 < values.missed == 139 - len(seen)
-    assert caplog.text.count("is too slow") == 1
+    assert 0 < dropping.missed == 139 - len(seen)

@@ -70,15 +70,22 @@ package struct BatchSession: Decodable, Sendable {
     }
 }
 
-private struct BatchReport: Decodable {
-    let sessions: [BatchSession]
+package struct BatchReport: Decodable, Sendable {
+    package let sessions: [BatchSession]
     let error: String?
     /// The number of tasks that the answer to `describe` lacks, because their results were dropped.
     let missing: Int?
-}
 
-/// A program may attach again and again while it waits, and one warning is enough.
-private let lastIncompleteBatch = ClientMutex<String?>(nil)
+    /// - Parameter option: how the reader asks to skip the missing tasks.
+    package func checkComplete(_ name: String, option: String) throws(ServiceError) {
+        guard let missing else { return }
+        throw ServiceError(
+            .missed,
+            "the batch \"\(name)\" no longer keeps \(missing) of its tasks. To get the others, pass "
+                + "\(option). To keep results longer, raise --results-retention, --results-expiry, "
+                + "--results-max or --results-sessions")
+    }
+}
 
 extension Client {
     /// Makes a client of the same cluster whose tasks outlive it.
@@ -116,26 +123,31 @@ extension Client {
         return try await Client(settings, cluster: nil, owner: clusterOwner)
     }
 
-    /// Returns a task for each task that is kept in a batch, in the order of their submission.
+    /// Returns a task for each task of a batch, in the order of their submission.
     ///
     /// They are ordinary tasks of this client: they end as the originals do, and can be arguments. `cancel`
     /// reaches the original, but the cancellation of a Swift task that awaits one does not. A result counts
     /// as fetched once its value has been sent. A value that Python has pickled is converted when it is
-    /// awaited, which needs a Python worker. A warning is logged if the batch has dropped results, because
-    /// the positions in the array then differ from those of the submissions.
+    /// awaited, which needs a Python worker.
     ///
     /// The array includes `put` values and the intermediate values of graphs that are still kept. Each chunk
     /// of a named client's `map` is one task. If the batch is that of a lost client, all its large values are
     /// fetched or computed again into the scheduler's memory.
     ///
-    /// - Throws: `IsthmusError.invalidOptions` if there is no such batch; what `submit` throws.
+    /// - Parameters:
+    ///   - name: the name of the batch.
+    ///   - type: the type of the values.
+    ///   - skipMissing: whether to leave out the tasks whose results the batch has dropped. The positions in
+    ///     the array then differ from those of the submissions.
+    /// - Throws: `ServiceError` with the code `missed` if the batch has dropped results;
+    ///   `IsthmusError.invalidOptions` if there is no such batch; what `submit` throws.
     public func attach<Value: Decodable & Sendable>(
-        _ name: String, as type: Value.Type = Value.self
+        _ name: String, as type: Value.Type = Value.self, skipMissing: Bool = false
     ) async throws -> [RemoteTask<Value>] {
         let report = try await describe(name)
+        if !skipMissing { try report.checkComplete(name, option: "skipMissing: true") }
         var tasks: [RemoteTask<Value>] = []
         for original in report.sessions.flatMap(\.kept) { tasks.append(try await attach(to: original)) }
-        if let missing = report.missing { Self.warn(ofMissing: missing, in: name) }
         return tasks
     }
 
@@ -168,7 +180,7 @@ extension Client {
         try await batchReport(verb, name).sessions
     }
 
-    private func batchReport(_ verb: BatchRequest.Verb, _ name: String) async throws -> BatchReport {
+    package func batchReport(_ verb: BatchRequest.Verb, _ name: String) async throws -> BatchReport {
         let report = try await lease.session.ask(for: BatchReport.self) {
             .batches(BatchRequest(number: $0, verb, name: name))
         }
@@ -190,18 +202,6 @@ extension Client {
                     + "that it keeps")
         }
         return report
-    }
-
-    private static func warn(ofMissing count: Int, in name: String) {
-        let isNew = lastIncompleteBatch.withLock { last in
-            defer { last = name }
-            return last != name
-        }
-        guard isNew else { return }
-        LibraryWarning.log(
-            "the batch \"\(name)\" no longer keeps \(count) of its tasks, so `attach` returns fewer tasks "
-                + "than were submitted. Do not match them with inputs by position. To keep results longer, "
-                + "raise --results-retention, --results-expiry, --results-max or --results-sessions")
     }
 
     private static func checked(_ name: String) throws(IsthmusError) -> String {

@@ -19,6 +19,7 @@ struct Results: AsyncParsableCommand {
     @Argument(help: "The batch whose tasks to list.") var name: String?
     @Flag(help: "Wait until all tasks of the batch have ended.") var wait = false
     @Flag(help: "Cancel the tasks of the batch, and drop its results.") var forget = false
+    @Flag(help: "List the results that are left, if the batch has dropped some.") var skipMissing = false
     @Flag(help: "Print JSON, with whole values.") var json = false
     @OptionGroup var cluster: ControlOptions
     @OptionGroup var connection: ClientOptions
@@ -37,7 +38,8 @@ struct Results: AsyncParsableCommand {
     func run() async throws {
         try await connection.withClient(of: cluster) { client in
             guard let name else { return try show(try await client.batches()) }
-            let sessions = try await client.sessions(.describe, name)
+            let report = try await client.batchReport(.describe, name)
+            let sessions = report.sessions
             guard let batch = Batch.all(of: sessions).first else {
                 throw CommandFailure(
                     "the scheduler keeps no batch \(OptionChecks.quoted(name)); `isthmus results` lists "
@@ -48,6 +50,7 @@ struct Results: AsyncParsableCommand {
                 _ = try await client.sessions(.forget, name)
                 return try show(forgotten: batch)
             }
+            if !skipMissing { try report.checkComplete(name, option: "--skip-missing") }
             let reader = ResultReader(client: client, waits: wait, fetchesLargeValues: json)
             try show(try await reader.results(of: sessions, finished: batch.finished), of: name)
             guard !json, batch.unfetched > 0 || (wait && batch.unfinished > 0) else { return }

@@ -10,10 +10,12 @@ import Testing
         let (client, name) = (try await SharedCluster.client, uniqueName())
         let topic = client.topic(name, of: Int.self)
         #expect(try await topic.publish(-1).value == 0)
-        let subscriptions = [try await topic.subscribe(), try await topic.subscribe(whenSlow: .wait)]
+        let dropping = try await topic.subscribe(whenSlow: .drop)
+        let waiting = try await topic.subscribe(whenSlow: .wait)
         #expect(try await client.topic(name).publish("no number").value == 2)
         #expect(try await topic.publish(contentsOf: 0..<3_000).value == 3_000)
-        for subscription in subscriptions {
+        #expect(try await serviceCode { _ = try await waiting.first { _ in true } } == .missed)
+        for subscription in [dropping, waiting] {
             #expect(
                 try await subscription.prefix(3_000).reduce(into: []) { $0.append($1) } == Array(0..<3_000))
             #expect(subscription.missed == 1)
@@ -24,15 +26,22 @@ import Testing
         #expect(try await topic.publish(0).value == 0)
     }
 
-    @Test func `A slow subscriber is told how many messages it has missed`() async throws {
+    @Test func `A slow subscriber gets an error at the gap, and can go on behind it`() async throws {
         let topic = try await SharedCluster.client.topic(uniqueName(), of: Data.self)
         let subscription = try await topic.subscribe()
         for number in UInt8(0)..<14 { try await topic.publish(Data(repeating: number, count: 7 << 20)) }
         _ = try await topic.publish(Data([14])).value
         var seen: [UInt8] = []
-        for try await data in try subscription.prefix(while: { $0.count > 1 }) { seen.append(data[0]) }
-        #expect(subscription.missed > 0 && subscription.missed + seen.count == 14)
-        #expect(seen == seen.sorted() && seen.last == 13)
+        var gaps = 0
+        while seen.last != 14 {
+            do {
+                if let data = try await subscription.first(where: { _ in true }) { seen.append(data[0]) }
+            } catch let error as ServiceError where error.code == .missed {
+                gaps += 1
+            }
+        }
+        #expect(gaps > 0 && subscription.missed + seen.count == 15)
+        #expect(seen == seen.sorted())
     }
 
     @Test func `A subscription ends after its timeout, and when it is dropped`() async throws {

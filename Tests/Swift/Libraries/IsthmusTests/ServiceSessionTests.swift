@@ -1,5 +1,6 @@
 import Foundation
 import Isthmus
+import Logging
 import TestSupport
 import TestTraits
 import Testing
@@ -32,6 +33,20 @@ import Testing
         let token = try await client.submit(.swift("keepLock"), "lock", as: Int.self).value
         #expect(try await client.lock("lock").acquire().token > token)
         await client.close()
+    }
+
+    @Test func `A shutdown waits for room in a full queue`() async throws {
+        let shared = try await SharedCluster.client
+        let name = uniqueName()
+        let log = LogRecorder()
+        let client = try await Client(connecting: shared.address, logger: log.logger)
+        for number in 0..<2 { try await client.queue(name, of: Int.self, maxMessages: 1).put(number) }
+        let shutdown = Task { await client.shutdown() }
+        try await eventually("the client says why it waits") { log.all.contains { $0.contains("for room") } }
+        let queue = shared.queue(name, of: Int.self)
+        try await queue.get().ack()
+        await shutdown.value
+        #expect(try await queue.drain() == [1])
     }
 
     @Test func `Closing confirms what was sent, returns what was unread, and ends every wait`() async throws {

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any, Final, Generic, Literal, TypeVar
@@ -11,7 +10,7 @@ from .._base.interrupts import raise_if_from_handler
 from .._base.threaded import awaitable
 from .._protocol import service_records as records
 from .._tasks.owner import Owner
-from ..errors import NotHeld
+from ..errors import NotHeld, ServiceError
 from . import limits
 from .call import Items, Stream
 from .calls import Calls
@@ -24,7 +23,6 @@ from .steps import Steps, checked_timeout, deadline_of, left_until
 
 T = TypeVar("T")
 
-_logger: Final = logging.getLogger("isthmus")
 #: Stands for no message, because None is a value like any other.
 _NONE: Final[Any] = object()
 
@@ -47,12 +45,27 @@ class _Published(Stream):
             self.calls.demand(self, self.limit)
 
 
-def warn_of_slowness(topic: str) -> None:
-    """Call it when a subscription loses messages for the first time."""
-    _logger.warning(
-        "a subscriber of the topic %r is too slow, and loses the oldest messages; `missed` counts them. "
-        'With subscribe(when_slow="wait"), publishers wait for it instead',
-        topic,
+def check_when_slow(when_slow: object) -> None:
+    """Raise `ValueError` if `Topic.subscribe` does not take this."""
+    if when_slow not in ("fail", "drop", "wait"):
+        raise ValueError(f'when_slow is "fail", "drop" or "wait", not {when_slow!r}')
+
+
+def gap_error(topic: str, count: int) -> ServiceError:
+    """What a subscriber gets in place of messages that the topic has dropped."""
+    return ServiceError(
+        f"a subscriber of the topic {topic!r} is too slow, and has missed {count} messages here. Subscribe "
+        'with when_slow="wait" to make publishers wait, or with "drop" to skip such messages',
+        "missed",
+    )
+
+
+def decoding_error(topic: str, cause: str) -> ServiceError:
+    """What a subscriber gets in place of a message that it cannot decode."""
+    return ServiceError(
+        f"a message of the topic {topic!r} cannot be decoded: {cause}. Subscribe with "
+        'when_slow="drop" to skip such messages',
+        "missed",
     )
 
 
@@ -61,16 +74,18 @@ class Subscription(Reading[T]):
 
     _none = _NONE
     _stream: _Published
-    _has_warned = False
 
-    def __init__(self, client: Owner, name: str, stream: _Published, timeout: float | None) -> None:
+    def __init__(
+        self, client: Owner, name: str, stream: _Published, timeout: float | None, *, skips_gaps: bool
+    ) -> None:
         self._stream = stream
+        self._skips_gaps = skips_gaps
         # Keep a reference to the client, since it is in use.
         self._client = client
         self._name = name
         self._timeout = timeout
-        #: How many messages before the last value were dropped, because the subscriber was too slow or they
-        #: could not be decoded.
+        #: How many messages were left out so far, because the subscriber was too slow or could not decode
+        #: them.
         self.missed: int = 0
 
     def _at_hand(self) -> T:
@@ -85,9 +100,8 @@ class Subscription(Reading[T]):
             self._easy -= 1
             if item.__class__ is int:
                 self.missed += item
-                if item and not self._has_warned:
-                    self._has_warned = True
-                    warn_of_slowness(self._name)
+                if item and not self._skips_gaps:
+                    raise gap_error(self._name, item)
                 continue
             try:
                 try:
@@ -95,11 +109,13 @@ class Subscription(Reading[T]):
                     return value
                 except Exception as error:
                     raise_if_from_handler(error)
-                    _logger.warning("a message of the topic %r cannot be decoded: %r", self._name, error)
+                    cause = repr(error)
             except BaseException:
                 items.appendleft(item)
                 raise
             self.missed += 1
+            if not self._skips_gaps:
+                raise decoding_error(self._name, cause)
 
     def _next(self) -> Steps[T]:
         stream, deadline = self._stream, deadline_of(self._timeout)
@@ -167,22 +183,27 @@ class Topic(Sender, Generic[T]):
         return self._send_many(self._plain_head, values)
 
     def subscribe(
-        self, when_slow: Literal["drop", "wait"] = "drop", timeout: float | timedelta | None = None
+        self, when_slow: Literal["fail", "drop", "wait"] = "fail", timeout: float | timedelta | None = None
     ) -> Subscription[T]:
         """Iterate over the values that are published after this call returns.
 
         Args:
-            when_slow: what happens if the subscriber falls too far behind. With "drop", it loses the oldest
-                messages and counts them in `missed`. With "wait", publishers wait for it.
+            when_slow: what happens if the subscriber falls too far behind. With "fail", the iteration raises
+                `ServiceError` with the code "missed" where the oldest messages are gone, and can then go on
+                behind the gap. With "drop", it skips them. With "wait", publishers wait for the subscriber.
+                A message that cannot be decoded raises the same error, except with "drop".
             timeout: the iteration ends after this many seconds without a message.
         """
-        if when_slow not in ("drop", "wait"):
-            raise ValueError(f'when_slow is "drop" or "wait", not {when_slow!r}')
+        check_when_slow(when_slow)
         timeout = checked_timeout(timeout)
         calls = self._calls()
-        stream = self._own(calls, _Published(calls), "subscribe", packed({"when_slow": when_slow}))
+        # The scheduler reports each gap, and leaves the rest to the subscriber.
+        policy = "wait" if when_slow == "wait" else "drop"
+        stream = self._own(calls, _Published(calls), "subscribe", packed({"when_slow": policy}))
         # If this is interrupted, the subscription is dropped, and ends.
-        subscription: Subscription[T] = Subscription(self._owner(), self.name, stream, timeout)
+        subscription: Subscription[T] = Subscription(
+            self._owner(), self.name, stream, timeout, skips_gaps=when_slow == "drop"
+        )
         calls.add(stream)
         calls.watch(stream)
         calls.push()

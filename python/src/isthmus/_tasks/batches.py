@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-import warnings
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timezone
@@ -14,7 +13,7 @@ from .._base import limits
 from .._protocol import client_records, wire
 from .._protocol.wire_fields import check_text
 from .._session.link.option_sets import DEFAULTS
-from ..errors import ClusterError, UnknownBatch
+from ..errors import ClusterError, ServiceError, UnknownBatch
 from ..future import Future
 from .requests import questions
 
@@ -83,17 +82,16 @@ def _summed(sessions: list[dict[str, Any]]) -> Batch:
     )
 
 
-def attach(submitter: Submitter, name: str) -> list[Future[Any]]:
+def attach(submitter: Submitter, name: str, *, skip_missing: bool) -> list[Future[Any]]:
     """See `Client.attach`."""
     ledger, futures = submitter.engine.ledger, []
     answer = _describe(submitter, name)
-    if answer.get("missing"):
-        warnings.warn(
-            f"the batch {name!r} no longer keeps {answer['missing']} of its tasks, so attach returns fewer "
-            "futures than were submitted. Do not match them with inputs by position. To keep results longer, "
-            "raise --results-retention, --results-expiry, --results-max or --results-sessions",
-            RuntimeWarning,
-            stacklevel=3,
+    if answer.get("missing") and not skip_missing:
+        raise ServiceError(
+            f"the batch {name!r} no longer keeps {answer['missing']} of its tasks. To get the others, pass "
+            "skip_missing=True. To keep results longer, raise --results-retention, --results-expiry, "
+            "--results-max or --results-sessions",
+            "missed",
         )
     ledger.leaves_tasks = True
     for session in answer["sessions"]:

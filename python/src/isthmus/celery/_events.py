@@ -25,7 +25,7 @@ class Feed:
 
     def __init__(self, link: Link, client: Client) -> None:
         self._link, self._client = link, client
-        self._subscription = client.topic(link.app.conf.event_exchange).subscribe()
+        self._subscription = client.topic(link.app.conf.event_exchange).subscribe("drop")
         self._ready: queue.Queue[dict[str, Any] | Exception] = queue.Queue(service_limits.PREFETCH_MAX)
         self._closed = threading.Event()
         for source in (self._published, self._heartbeats):

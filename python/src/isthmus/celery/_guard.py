@@ -161,7 +161,7 @@ class _Watcher:
         while True:
             with contextlib.suppress(ClusterError):
                 client = self._connected()
-                with client.topic(topic).subscribe() as questions:
+                with client.topic(topic).subscribe("drop") as questions:
                     if is_first:
                         is_first = False
                         with contextlib.suppress(OSError):

@@ -41,6 +41,8 @@ struct OpenCalls: ~Copyable {
     fileprivate var last: UInt64 = 0
     fileprivate var answered: UInt64 = 0
     fileprivate var open: [UInt64: OpenCall] = [:]
+    /// Whether closing waits for confirmations beyond `Limits.confirmationTimeout`.
+    fileprivate var isPatient = false
 
     var hasUnconfirmedChanges: Bool { open.values.contains { $0.kind == .change } }
 
@@ -136,6 +138,19 @@ extension ClientSession {
             open.receive(.failure(IsthmusError.closed))
         }
     }
+
+    /// Runs `close`, which then waits for room in full queues unless the Swift task is cancelled.
+    func waitingForRoom(_ close: @Sendable () async -> Void) async {
+        state.withLock { $0.calls.isPatient = true }
+        await withTaskCancellationHandler {
+            await close()
+        } onCancel: {
+            state.withLock { $0.calls.isPatient = false }
+            wake.signal()
+        }
+    }
+
+    var isWaitingForRoom: Bool { state.withLock { $0.calls.isPatient && $0.calls.hasUnconfirmedChanges } }
 
     /// How long closing may wait for the calls that are open now.
     var closingPatience: Interval {

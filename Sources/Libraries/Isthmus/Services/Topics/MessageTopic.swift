@@ -1,4 +1,3 @@
-import Logging
 import Synchronization
 import Wire
 
@@ -22,7 +21,9 @@ extension Client {
 public struct MessageTopic<Value: Codable & Sendable>: Sendable {
     /// What happens when a subscriber is too far behind.
     public enum WhenSlow: Sendable {
-        /// It misses the oldest messages, see `TopicSubscription.missed`.
+        /// Its iteration throws `ServiceError` with the code `missed` where the oldest messages are gone.
+        case fail
+        /// It skips the oldest messages, and those that it cannot decode; see `TopicSubscription.missed`.
         case drop
         /// Publishers wait for it.
         case wait
@@ -61,27 +62,32 @@ public struct MessageTopic<Value: Codable & Sendable>: Sendable {
 
     /// Subscribes. The result gets every message that is published after this has returned.
     ///
-    /// - Parameter timeout: an iteration ends after so long without a message; nil: never.
+    /// - Parameters:
+    ///   - whenSlow: unless it is `drop`, a message that cannot be decoded also makes the iteration throw.
+    ///   - timeout: an iteration ends after so long without a message; nil: never.
     public func subscribe(
-        whenSlow: WhenSlow = .drop, timeout: Duration? = nil
+        whenSlow: WhenSlow = .fail, timeout: Duration? = nil
     ) async throws -> TopicSubscription<Value> {
         let source = try await transport.subscribe(holdsPublishersBack: whenSlow == .wait)
-        return TopicSubscription(self, source, timeout: timeout)
+        return TopicSubscription(self, source, skipsGaps: whenSlow == .drop, timeout: timeout)
     }
 }
 
 /// The messages of a topic for one subscriber. Each is read once, also if there are several iterations.
 ///
 /// It ends with `close`, when it is deallocated, and when an iteration throws, as it does if its Swift task
-/// is cancelled.
+/// is cancelled. Only after an error with the code `missed` can a new iteration go on behind the gap.
 public final class TopicSubscription<Value: Codable & Sendable>: AsyncSequence, Sendable {
     private let topic: MessageTopic<Value>
     private let source: any TopicSource
     private let timeout: Duration?
     private let missedCount = Atomic(0)
-    private let hasWarned = Atomic(false)
+    private let skipsGaps: Bool
 
-    fileprivate init(_ topic: MessageTopic<Value>, _ source: any TopicSource, timeout: Duration?) {
+    fileprivate init(
+        _ topic: MessageTopic<Value>, _ source: any TopicSource, skipsGaps: Bool, timeout: Duration?
+    ) {
+        self.skipsGaps = skipsGaps
         self.topic = topic
         self.source = source
         self.timeout = timeout
@@ -107,7 +113,7 @@ public final class TopicSubscription<Value: Codable & Sendable>: AsyncSequence, 
                 self.subscription = subscription
                 return value
             } catch {
-                subscription.close()
+                if (error as? ServiceError)?.code != .missed { subscription.close() }
                 throw error
             }
         }
@@ -121,20 +127,22 @@ public final class TopicSubscription<Value: Codable & Sendable>: AsyncSequence, 
             switch item {
             case .missed(let count):
                 missedCount.add(count, ordering: .relaxed)
-                guard count > 0, !hasWarned.exchange(true, ordering: .relaxed) else { continue }
-                Logger(label: "isthmus").warning(
-                    """
-                    a subscriber loses messages, because it is too slow or cannot read them; `missed` counts \
-                    them. With `whenSlow: .wait`, publishers wait for a slow subscriber
-                    """, metadata: ["topic": "\(topic.name)"])
+                guard count > 0, !skipsGaps else { continue }
+                throw ServiceError(
+                    .missed,
+                    "a subscriber of the topic \"\(topic.name)\" has missed \(count) messages here, because "
+                        + "it is too slow or cannot read them. Subscribe with `whenSlow: .wait` to make "
+                        + "publishers wait, or with `.drop` to skip such messages")
             case .message(let payload):
-                do throws(NeutralError) {
+                do {
                     return .some(try topic.coding.decode(payload))
                 } catch {
                     missedCount.add(1, ordering: .relaxed)
-                    Logger(label: "isthmus").warning(
-                        "a message is skipped, because it is not a \(Value.self)",
-                        metadata: ["topic": "\(topic.name)", "why": "\(error)"])
+                    if skipsGaps { continue }
+                    throw ServiceError(
+                        .missed,
+                        "a message of the topic \"\(topic.name)\" is not a \(Value.self): \(error). "
+                            + "Subscribe with `whenSlow: .drop` to skip such messages")
                 }
             }
         }

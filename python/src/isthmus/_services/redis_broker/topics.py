@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import itertools
-import logging
 from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
 from ..._tasks.owner import Owner
 from ..confirmation import Confirmation
-from ..topics import Subscription, Topic, warn_of_slowness
+from ..topics import Subscription, Topic, check_when_slow, decoding_error, gap_error
 from . import limits
 from .port import Port
 from .reading import NOTHING, Reader
@@ -19,15 +18,14 @@ from .values import decode
 
 T = TypeVar("T")
 
-_logger: Final = logging.getLogger("isthmus")
 _numbers: Final = itertools.count(1)
 
 
 class _Values(Reader):
-    def __init__(self, port: Port, timeout: float | timedelta | None) -> None:
+    def __init__(self, port: Port, timeout: float | timedelta | None, *, skips_gaps: bool) -> None:
         super().__init__(port, timeout)
         self.subscription = next(_numbers)
-        self._has_warned = False
+        self._skips_gaps = skips_gaps
         self.missed = 0
 
     def count(self) -> int:
@@ -35,16 +33,16 @@ class _Values(Reader):
 
     def arrived(self, take: Take) -> None:
         self.missed += take.missed
-        if take.missed and not self._has_warned:
-            self._has_warned = True
-            warn_of_slowness(self.port.name)
+        if take.missed and not self._skips_gaps:
+            raise gap_error(self.port.name, take.missed)
 
     def convert(self, row: Row, hold: Hold) -> Any:
         value, cause = decode(row.field, row.data, self.port.codec)
         if cause is None:
             return value
-        _logger.warning("a message of the topic %r cannot be decoded: %s", self.port.name, cause)
         self.missed += 1
+        if not self._skips_gaps:
+            raise decoding_error(self.port.name, cause)
         return NOTHING
 
     def close(self) -> None:
@@ -61,15 +59,21 @@ class RedisSubscription(Subscription[T]):
         self.missed = 0
 
     def __next__(self) -> T:
-        return self._counted(self._reader.next(), StopIteration)
+        try:
+            value: T = self._reader.next()
+        finally:
+            self.missed = self._reader.missed
+        if value is NOTHING:
+            raise StopIteration
+        return value
 
     async def __anext__(self) -> T:
-        return self._counted(await self._reader.next_async(), StopAsyncIteration)
-
-    def _counted(self, value: T, end: type[Exception]) -> T:
-        self.missed = self._reader.missed
+        try:
+            value: T = await self._reader.next_async()
+        finally:
+            self.missed = self._reader.missed
         if value is NOTHING:
-            raise end
+            raise StopAsyncIteration
         return value
 
     def close(self) -> None:
@@ -102,14 +106,14 @@ class RedisTopic(Topic[T]):
         """See `Topic`."""
         return self._port.send_many(values)
 
-    def subscribe(self, when_slow: str = "drop", timeout: float | timedelta | None = None) -> Subscription[T]:
+    def subscribe(self, when_slow: str = "fail", timeout: float | timedelta | None = None) -> Subscription[T]:
         """See `Topic`."""
-        if when_slow not in ("drop", "wait"):
-            raise ValueError(f'when_slow is "drop" or "wait", not {when_slow!r}')
+        check_when_slow(when_slow)
         # If this is interrupted, the reader is dropped, and ends the subscription.
-        reader = _Values(self._port, timeout)
+        reader = _Values(self._port, timeout, skips_gaps=when_slow == "drop")
         lane = reader.lane
-        request = Subscribe(reader.subscription, when_slow, lane.owner(), lane.answer())
+        policy = "wait" if when_slow == "wait" else "drop"
+        request = Subscribe(reader.subscription, policy, lane.owner(), lane.answer())
         lane.submit(request)
         lane.wait(request.future)
         return RedisSubscription(reader)

@@ -93,7 +93,7 @@ class Bar:
             return
         client, topic = self._reports
         with contextlib.suppress(IsthmusError):
-            reports = client.topic(topic).subscribe()
+            reports = client.topic(topic).subscribe("drop")
             self._ending.callback(_quietly, reports.close)
             threading.Thread(target=_quietly, args=(self._take, reports), daemon=True).start()
 
