@@ -16,12 +16,56 @@ package enum TaskEnd: Hashable, Sendable {
     case notRun(String)
 }
 
+/// The initializer of the client that has defined a job. It also runs before the tasks of the job.
+package struct JobInitializer: Hashable {
+    package let kind: ExecutorKind
+    package let digest: [UInt8]
+    package let definition: EncodedValue
+    package let arguments: EncodedValue
+
+    /// Takes the last two payloads of a call. Nil if the call has no initializer.
+    fileprivate init?(_ given: Arguments, taking values: inout [EncodedValue]) throws(ServiceFailure) {
+        guard let number = try given.number("initializer_kind", in: 0...255) else { return nil }
+        guard let kind = ExecutorKind(rawValue: UInt8(number)),
+            let digest = try given.bytes("initializer_digest"),
+            digest.count == FunctionDefinition.digestBytes,
+            let arguments = values.popLast(), let definition = values.popLast()
+        else {
+            throw ServiceFailure(
+                .invalid, "an initializer needs a kind, a digest of 16 bytes, a definition and arguments")
+        }
+        self.kind = kind
+        self.digest = digest
+        self.definition = definition
+        self.arguments = arguments
+    }
+
+    fileprivate init(reading reader: inout ChangeReader) throws(WireError) {
+        let head = try reader.value().bytes
+        guard let kind = head.first.flatMap({ ExecutorKind(rawValue: $0) }) else {
+            throw WireError("an initializer of an unknown kind; use a newer release")
+        }
+        self.kind = kind
+        digest = Array(head.dropFirst())
+        definition = try reader.value()
+        arguments = try reader.value()
+    }
+
+    fileprivate var storedValues: [EncodedValue] {
+        [EncodedValue(.raw, [kind.rawValue] + digest), definition, arguments]
+    }
+}
+
 package final class Job {
     /// The arguments of a call that describe a job.
-    package static let argumentNames = ["kind", "digest", "options", "function", "code"]
+    package static let argumentNames = [
+        "kind", "digest", "options", "function", "code", "initializer_kind", "initializer_digest",
+    ]
     package static let titleOfEnqueued = "jobs"
     /// Added to the stored kind of a job with code, so that a release that would drop the code refuses it.
     private static let hasCode: Int64 = 0x80
+    /// The same for a job with an initializer.
+    private static let hasInitializer: Int64 = 0x40
 
     package let session: SessionID
     /// The name of its session, such as "queue jobs", and that of its function.
@@ -39,6 +83,7 @@ package final class Job {
     package private(set) var arguments: EncodedValue?
     /// The arguments of the setup with the files and the environment of the client that has defined it.
     package private(set) var code: EncodedValue?
+    package private(set) var initializer: JobInitializer?
     /// How many of its tasks share an executor.
     package private(set) lazy var concurrency = Int(
         clamping: max((try? optionFields())?["concurrency"]?.unsigned ?? 1, 1))
@@ -53,6 +98,7 @@ package final class Job {
         throws(ServiceFailure)
     {
         var values = call.values
+        initializer = try JobInitializer(arguments, taking: &values)
         code = try arguments.flag("code") == true ? values.popLast() : nil
         guard let number = try arguments.number("kind", in: 0...255),
             let kind = ExecutorKind(rawValue: UInt8(number)),
@@ -67,12 +113,6 @@ package final class Job {
         options = try arguments.bytes("options") ?? [0, 0, 0, 0]
         (definition, self.arguments) = (values[0], values.dropFirst().first)
         if let problem = host.problem(self) { throw ServiceFailure(.invalid, problem) }
-        if code != nil, !host.hasRoom(for: bytes) {
-            // The workers may have the code, so the job is not refused for it.
-            code = nil
-            host.warn(
-                "code of \(title)", "\(title) runs without its shipped code: \(host.lackOfRoom.message)")
-        }
         try host.checkRoom(for: bytes)
     }
 
@@ -80,7 +120,8 @@ package final class Job {
     package init(reading reader: inout ChangeReader) throws(WireError) {
         session = try reader.session()
         let form = try reader.number()
-        guard let kind = ExecutorKind(rawValue: UInt8(truncatingIfNeeded: form & ~Self.hasCode)) else {
+        let flags = Self.hasCode | Self.hasInitializer
+        guard let kind = ExecutorKind(rawValue: UInt8(truncatingIfNeeded: form & ~flags)) else {
             throw WireError("a job of an unknown kind; use a newer release")
         }
         self.kind = kind
@@ -90,22 +131,27 @@ package final class Job {
         (digest, options) = (try reader.value().bytes, try reader.value().bytes)
         definition = try reader.value()
         code = form & Self.hasCode == 0 ? nil : try reader.value()
+        initializer = form & Self.hasInitializer == 0 ? nil : try JobInitializer(reading: &reader)
         arguments = reader.values.isEmpty ? nil : try reader.value()
     }
 
     /// Describes the job without its runs.
     package func append(to change: inout Change) {
-        let form = Int64(kind.rawValue) | (code == nil ? 0 : Self.hasCode)
+        var form = Int64(kind.rawValue)
+        if code != nil { form |= Self.hasCode }
+        if initializer != nil { form |= Self.hasInitializer }
         change.numbers += [session.number, form, Int64(bitPattern: nextSequence), isRetired ? 1 : 0]
         change.texts += [title, function, python, cloudpickle]
         change.values += [EncodedValue(.raw, digest), EncodedValue(.raw, options), definition]
         if let code { change.values.append(code) }
+        if let initializer { change.values += initializer.storedValues }
         if let arguments { change.values.append(arguments) }
     }
 
     package var bytes: Int {
         let optional = (arguments?.bytes.count ?? 0) + (code?.bytes.count ?? 0)
-        return Limits.serviceRowBytes + definition.bytes.count + options.count + optional
+        let setup = initializer.map { $0.definition.bytes.count + $0.arguments.bytes.count } ?? 0
+        return Limits.serviceRowBytes + definition.bytes.count + options.count + optional + setup
     }
 
     package func optionFields() throws(WireError) -> [Field] {
@@ -187,10 +233,14 @@ extension Job {
         return copy
     }
 
-    /// A job that was just made from a call, for tasks with any arguments and with this code.
-    package func shared(with code: EncodedValue?) -> Job {
+    /// Whether its executors are prepared with the code or the initializer of a client.
+    package var hasSetups: Bool { code != nil || initializer != nil }
+
+    /// A job that was just made from a call, for tasks with any arguments and with the setups of `parent`.
+    package func shared(withSetupsOf parent: Job?) -> Job {
         arguments = nil
-        self.code = code
+        code = parent?.code
+        initializer = parent?.initializer
         return self
     }
 

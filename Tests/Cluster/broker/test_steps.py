@@ -299,9 +299,9 @@ def test_mistaken_calls_say_what_to_write(client, caplog):
     assert "does not get it" not in caplog.text
     assert client.enqueue(jobs.one, jobs.fetch, "url", kwargs={"timeout": 60}).result(SECONDS) is None
     assert "step() takes timeout as its own option, so fetch() does not get it" in caplog.text
-    for _ in range(2):
-        assert client.enqueue(jobs.fetch, "url", timeout=60).result(SECONDS) is None
-    assert caplog.text.count("enqueue() takes timeout as its own option, so fetch() does not get it") == 1
+    with pytest.raises(TypeError, match=r"enqueue\(\) takes timeout as its own option"):
+        client.enqueue(jobs.fetch, "url", timeout=60)
+    assert client.enqueue(jobs.fetch, "url", timeout=60, kwargs={"timeout": 7}).result(SECONDS) == 7
 
 
 def test_an_update_with_the_function_of_a_step_names_that_of_its_job(client, tmp_path, caplog):
@@ -413,13 +413,6 @@ def test_the_python_steps_of_a_swift_job_have_that_code_too(shared, tmp_path):
     with shared.client(py_modules=[tmp_path / "step_module.py"], env={"SHOP": "tea"}) as client:
         job = client.enqueue(isthmus.swift("stepJob"), "module", str(tmp_path / "log"), keep=1)
         assert job.result(SECONDS) == "tea"
-
-
-def test_a_swift_job_runs_with_a_warning_if_the_code_is_too_large(shared, tmp_path, caplog):
-    (tmp_path / "weights").write_bytes(os.urandom(9 << 20))
-    with shared.client(working_dir=tmp_path) as client:
-        assert client.enqueue(isthmus.swift("total"), [2, 3], keep=1).result(SECONDS) == 5
-    assert "the Python steps of Swift jobs will run without this client's files" in caplog.text
 
 
 def test_a_large_value_is_kept_and_passed_on(client, tmp_path):

@@ -13,6 +13,7 @@ import pytest
 from kit.cluster import Cluster, eventually, is_alive
 
 import isthmus
+from isthmus._protocol import wire
 from isthmus._tasks.shipping.shipment import Shipment
 from isthmus_bridge.runtime.shipping import folders
 from isthmus_bridge.runtime.shipping.limits import UNUSED_FOLDERS_MAX
@@ -242,7 +243,8 @@ def test_the_first_format_of_a_setup_is_still_read(standing, monkeypatch):
         "executable": ["working_dir/run"], "removed": [], "has_working_dir": True, "env": {"SHOP": "a"},
         "max_tasks": 9, "restart": 1, "inherited": [[7, 1]],
     }  # fmt: skip
-    monkeypatch.setattr(Shipment, "for_job", lambda *_, **__: pickle.dumps((("isthmus-code/1",), stored), 5))
+    setup = pickle.dumps((("isthmus-code/1",), stored), 5)
+    monkeypatch.setattr(Shipment, "for_job", lambda _: (wire.PICKLE, setup, setup))
     with standing.client() as client:
         job = client.enqueue(lambda: (__import__("shop").VERSION, os.environ["SHOP"], os.listdir()))
         assert job.result(30) == (1, "a", ["run"])

@@ -13,6 +13,8 @@ from kit.cluster import DEADLINE_SECONDS, IMPORT_PATH, eventually, is_alive
 from kit.state import lines
 from write_definitions import DEFINITIONS
 
+import isthmus
+
 SOURCE = """
 import asyncio, os, time, isthmus
 VERSION, FOLDER = {!r}, {!r}
@@ -126,14 +128,18 @@ def test_definitions_keep_their_shipped_code(cluster, shop, caplog):
     eventually(lambda: set(notes(cluster)) == {"order old!", "tick newer!"}, "each has its own version")
 
 
-def test_code_that_is_too_large_to_keep_is_named(cluster, shop, tmp_path, caplog):
-    installed(cluster, slots=1)
+def test_code_that_is_too_large_to_keep_is_refused(cluster, tmp_path):
+    cluster.scheduler()
     (tmp_path / "weights").write_bytes(bytes(9 << 20))
-    orders = cluster.client(working_dir=tmp_path, env={"SHOP": "!"}).queue("orders")
-    orders.serve(shop.note)
-    assert "working_dir, because a definition keeps at most 8 MiB" in caplog.text
-    orders.put("order")
-    assert eventually(lambda: notes(cluster), "the installed code runs") == ["order old!"]
+    client = cluster.client(working_dir=tmp_path)
+    for function in (abs, isthmus.swift("total")):
+        with pytest.raises(isthmus.LimitExceeded, match="with this client's files"):
+            client.queue("orders").serve(function)
+        with pytest.raises(isthmus.LimitExceeded, match="with this client's files"):
+            client.schedule("tick", 1, function, 1)
+        with pytest.raises(isthmus.LimitExceeded, match="with this client's files"):
+            client.enqueue(function, 1)
+    assert client.schedules() == []
 
 
 @pytest.mark.parametrize("version", sorted(path.name for path in DEFINITIONS.iterdir()))

@@ -15,6 +15,7 @@ import pytest
 from kit.cluster import DEADLINE_SECONDS, IMPORT_PATH, Cluster, eventually, is_alive
 
 import isthmus
+from isthmus._protocol import wire
 from isthmus._tasks.shipping.shipment import Shipment
 from isthmus_bridge.runtime.shipping import folders
 from isthmus_bridge.runtime.shipping.limits import ABANDONED_SECONDS_MIN
@@ -148,7 +149,7 @@ def test_variables_that_are_no_plain_texts_keep_clients_apart(standing, monkeypa
         stored = importlib.import_module("cloudpickle").dumps(
             (("isthmus-code/1",), {"env": {"DATABASE_URL": text}}), pickle.HIGHEST_PROTOCOL
         )
-        monkeypatch.setattr(Shipment, "for_job", lambda *_, stored=stored, **__: stored)
+        monkeypatch.setattr(Shipment, "for_job", lambda _, stored=stored: (wire.PICKLE, stored, stored))
         with standing.client() as client:
             assert client.enqueue(read).result(DEADLINE_SECONDS) == method
 

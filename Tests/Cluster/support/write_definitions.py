@@ -16,6 +16,8 @@ from kit.cluster import STORED, temporary_cluster
 DEFINITIONS = STORED / "definitions"
 SOURCE = """
 import os, isthmus
+def set_up(greeting):
+    os.environ['GREETING'] = os.environ['PREFIX'] + greeting
 def greet(name):
     isthmus.current().queue("greetings").put(f"{os.environ['GREETING']} {name}")
 """
@@ -33,7 +35,8 @@ def main():
         sys.path.append(str(cluster.directory))
         greeter = importlib.import_module("greeter")
         cluster.scheduler("--state", str(state))
-        with cluster.client(py_modules=[greeter], env={"GREETING": "hello"}) as client:
+        settings = {"env": {"PREFIX": "he"}, "initializer": greeter.set_up, "initargs": ("llo",)}
+        with cluster.client(py_modules=[greeter], **settings) as client:
             client.queue("names").serve(greeter.greet)
         cluster.kill("scheduler")
     (state / "pid").unlink()

@@ -85,7 +85,9 @@ extension Jobs {
             case .cancel: verdict = cancelAmongMany(job, evenIfBegun: stops, host)
             case .runNow: verdict = runNow(job, host)
             case .update:
-                guard let code, isOne || filter.function != nil || job.path == code.path else { break }
+                guard let code, isOne || filter.function != nil || job.path.exact == code.path.exact else {
+                    break
+                }
                 verdict = update(job, to: code, isNamed: isOne, host)
             }
             if case .changed = verdict { changed += 1 }
@@ -182,7 +184,7 @@ extension Jobs {
             record(.define(name, code.template.copy(options: old.options)), host)
         }
         // The same request may be made twice.
-        if job.definition?.name == name { return .changed }
+        if job.definition?.name.exact == name.exact { return .changed }
         record(.update(definition: name), of: job, host)
         recall(job, host)
         return .changed
@@ -202,6 +204,9 @@ extension Jobs {
         if old.code != nil, new.code == nil {
             return "it has files, packages or variables of its client, and this client sends none"
         }
+        if old.initializer != nil, new.initializer == nil {
+            return "it has the initializer of its client, and this client has none"
+        }
         if let arguments = job.arguments, arguments.codec == .pickle,
             makersOfCode.contains(where: { $0.occurs(in: arguments.bytes.span) })
         {
@@ -220,17 +225,19 @@ extension Jobs {
     /// Answers whether that has changed anything.
     func setPaused(_ isPaused: Bool, _ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         _ = try call.arguments()
-        let isChange = state.paused.contains(call.name) != isPaused
+        let isChange = state.paused.contains(call.name.exact) != isPaused
         if isPaused {
             try host.checkRoom(for: Limits.serviceRowBytes)
             let queued = state.tasks.values.filter {
-                JobFilter.names(of: $0.function, at: $0.path).contains(call.name)
+                JobFilter.names(of: $0.function, at: $0.path).contains(call.name.exact)
             }
             // The latest first, or the slot of each would go to the next.
             for job in queued.sorted(by: { $0.number > $1.number }) { recall(job, host) }
         } else if !isChange,
             let other = JobFilter.names(of: call.name, at: call.name).first(where: state.paused.contains)
-                ?? state.paused.sorted().first(where: { $0.hasSuffix(":" + call.name) })
+                ?? state.paused.sorted().first(where: {
+                    $0.text.utf8.reversed().starts(with: ":\(call.name)".utf8.reversed())
+                })
         {
             throw ServiceFailure(.invalid, "these jobs are paused under the name \(other); resume that")
         }

@@ -75,7 +75,7 @@ extension Jobs {
     func define(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         let arguments = try call.arguments(among: Job.argumentNames)
         if state.definitions[call.name] == nil {
-            // `Job` would leave out code for which there is no room.
+            // `Job` checks this too, but its advice is about queues.
             try checkRoom(for: call.valueBytes + (try arguments.bytes("options")?.count ?? 0), host)
             record(.define(call.name, try Job(call, arguments, title: Job.titleOfEnqueued, host)), host)
         }

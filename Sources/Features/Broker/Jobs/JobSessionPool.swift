@@ -16,6 +16,7 @@ final class JobSessionPool {
             let python: String
             let cloudpickle: String
             let code: EncodedValue?
+            let initializer: JobInitializer?
             /// Only tasks of one session can share an executor, so such a definition has exactly one.
             let sharingDefinition: String?
             /// Nil for jobs, which must not fill the sessions of the steps for which they wait. The tasks of
@@ -162,6 +163,7 @@ final class JobSessionPool {
         let template = definition.template
         let key = Group.Key(
             python: template.python, cloudpickle: template.cloudpickle, code: template.code,
+            initializer: template.initializer,
             sharingDefinition: template.concurrency > 1 ? definition.name : nil,
             areStepsIdempotent: isOfSteps ? definition.isIdempotent : nil)
         let group = groups[key] ?? Group(key)

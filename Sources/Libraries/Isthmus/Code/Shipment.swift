@@ -106,7 +106,7 @@ final class Shipment: Sendable {
             state.sentBytes = Self.size(state.files)
             return state
         }
-        return try firstSetup(now, withFiles: true)
+        return try firstSetup(now)
     }
 
     var code: ShippedCode { state.withLock { ShippedCode(restart: $0.restarts, files: $0.files) } }
@@ -115,31 +115,27 @@ final class Shipment: Sendable {
         packages != nil || sources.hasWorkingDirectory || state.withLock { !$0.files.isEmpty }
     }
 
-    /// The arguments of the one setup of a job, which has what this session has now; nil if it needs none.
-    func forJob(withFiles: Bool) throws(IsthmusError) -> [UInt8]? {
+    /// The arguments of the setup that gives a job the present code, with their digest; nil if it needs none.
+    /// They are made once for each restart, because each `enqueue` asks for them.
+    func forJob() throws(IsthmusError) -> (bytes: [UInt8], digest: [UInt8])? {
+        let (restarts, known) = state.withLock { ($0.restarts, $0.enqueued) }
+        if let known, known.restarts == restarts { return (known.bytes, known.digest) }
         var now = forNewSession().state.withLock { $0 }
         // Equal jobs of different clients have equal arguments.
         now.inherited.removeAll { $0[1] == 0 }
-        return try firstSetup(now, withFiles: withFiles)?.arguments.encoding.joined()
-    }
-
-    /// The same with its digest. It is made once for each restart, because each `enqueue` asks for it.
-    func forEnqueued() throws(IsthmusError) -> (bytes: [UInt8], digest: [UInt8])? {
-        let (restarts, known) = state.withLock { ($0.restarts, $0.enqueued) }
-        if let known, known.restarts == restarts { return (known.bytes, known.digest) }
-        guard let bytes = try forJob(withFiles: true) else { return nil }
+        guard let bytes = try firstSetup(now)?.arguments.encoding.joined() else { return nil }
         let digest = blake2b128(bytes)
         state.withLock { $0.enqueued = (restarts, bytes, digest) }
         return (bytes, digest)
     }
 
-    private func firstSetup(_ now: State, withFiles: Bool) throws(IsthmusError) -> TaskInitializer? {
-        let hasCode = withFiles && (packages != nil || !now.files.isEmpty || sources.hasWorkingDirectory)
+    private func firstSetup(_ now: State) throws(IsthmusError) -> TaskInitializer? {
+        let hasCode = packages != nil || !now.files.isEmpty || sources.hasWorkingDirectory
         guard hasCode || !environment.isEmpty || maxTasks != nil || !now.inherited.isEmpty else { return nil }
         return try Self.setup(
-            hasCode ? now.files : [:],
+            now.files,
             [
-                "has_working_dir": hasCode && sources.hasWorkingDirectory, "env": environment,
+                "has_working_dir": sources.hasWorkingDirectory, "env": environment,
                 "max_tasks": maxTasks ?? 0,
                 "inherited": now.inherited,
             ], packages: packages)

@@ -1,4 +1,3 @@
-import Logging
 import TaskModel
 import Wire
 
@@ -9,13 +8,16 @@ struct ServiceJob {
     let definition: EncodedValue
     /// The payloads of the call that defines it.
     private(set) var values: [EncodedValue]
+    /// The digests of the code and the initializer that it keeps.
+    private(set) var setupDigests: [UInt8] = []
 
     /// - Parameters:
     ///   - call: the arguments, if they are the same for all tasks.
-    ///   - session: the job keeps the code and the environment that this has now; nil: none.
+    ///   - session: the job keeps the code, environment and initializer that this has now; nil: none.
+    ///   - mayDrive: whether a command needs the code although these options do not make it a driver.
     init(
         _ function: TaskFunction, _ options: TaskOptions, call: EncodedValue? = nil,
-        of session: ClientSession?
+        of session: ClientSession?, mayDrive: Bool = false
     ) throws(IsthmusError) {
         if let problem = options.problem ?? options.sizeProblem { throw .invalidOptions(problem) }
         guard function.caching == nil else {
@@ -32,44 +34,47 @@ struct ServiceJob {
         ]
         definition = EncodedValue(.neutral, bytes)
         values = [definition, call].compactMap { $0 }
-        session?.warn(of: options)
-        session?.initializerWarning.note(stored: function)
-        guard options.needsCode(for: function), let session, let loss = try keepCode(of: session, options)
-        else {
-            return
+        guard let session else { return }
+        session.warn(of: options)
+        // A Swift function needs the Python code for its steps and nested tasks. A plain command has none.
+        let hasNestedTasks = function.kind != .command || options.placement.drives != nil || mayDrive
+        if hasNestedTasks { try keepCode(of: session.shipment, options) }
+        if let initializer = session.initializer, hasNestedTasks || initializer.function.kind == .command {
+            try keep(initializer)
         }
-        guard session.shipment.packages == nil else {
-            throw .invalidOptions("\(function.description) would run without its packages and \(loss)")
+        guard setupDigests.isEmpty || values.byteCount <= Limits.serviceValueBytesMax else {
+            throw .limit(
+                "\(function) takes \(values.byteCount) bytes with this client's files and initializer, and "
+                    + "the cluster stores at most \(Limits.serviceValueBytesMax) for a function: ship fewer "
+                    + "files, or install them on the workers and use a client without them")
         }
-        session.logger.warning("\(function.description) will run without \(loss)")
     }
 
-    /// Returns what cannot be kept, and why. That is no error, because the workers may have the code.
-    private mutating func keepCode(of session: ClientSession, _ options: TaskOptions) throws(IsthmusError)
-        -> String?
-    {
-        guard var code = try session.shipment.forJob(withFiles: true) else { return nil }
-        let room = Limits.serviceValueBytesMax - values.byteCount
-        let tooLarge = "a definition keeps at most \(Limits.serviceValueBytesMax >> 20) MiB"
-        let hasEngine = (options.placement.backend ?? "native") != "native"
-        var loss: String?
-        if session.shipment.hasCode, hasEngine || code.count > room {
-            let why = hasEngine ? "other engines get no files" : tooLarge
-            loss = "this client's files, because \(why): install the code where it runs"
-            guard let rest = try session.shipment.forJob(withFiles: false) else { return loss }
-            code = rest
+    private mutating func keepCode(of shipment: Shipment, _ options: TaskOptions) throws(IsthmusError) {
+        guard let code = try shipment.forJob() else { return }
+        guard !shipment.hasCode || (options.placement.backend ?? "native") == "native" else {
+            throw .invalidOptions(
+                "this client's files and packages cannot be brought to the engine of the option backend: "
+                    + "install them there, and use a client without them")
         }
-        guard code.count <= room else { return "this client's files and environment, because \(tooLarge)" }
         arguments["code"] = .bool(true)
-        values.append(EncodedValue(.neutral, code))
-        return loss
+        values.append(EncodedValue(.neutral, code.bytes))
+        setupDigests += code.digest
+    }
+
+    private mutating func keep(_ initializer: TaskInitializer) throws(IsthmusError) {
+        let bytes = try initializer.function.definition()
+        let call = initializer.arguments.encoding.joined()
+        let digest = blake2b128(bytes)
+        arguments["initializer_kind"] = NeutralValue(initializer.function.kind.rawValue)
+        arguments["initializer_digest"] = .bytes(digest)
+        values += [EncodedValue(.neutral, bytes), EncodedValue(.neutral, call)]
+        setupDigests += [initializer.function.kind.rawValue] + digest
+        setupDigests += blake2b128(call)
     }
 }
 
 extension TaskOptions {
-    /// Whether the tasks get the Python code and the environment of their client.
-    func needsCode(for function: TaskFunction) -> Bool { function.kind == .python || placement.drives != nil }
-
     /// The options of a served function, of whose tasks `limit` may be unfinished. Coroutines share an
     /// executor up to that number, because they would otherwise take a slot each.
     func serving(_ function: TaskFunction, limit: Int?) -> TaskOptions {

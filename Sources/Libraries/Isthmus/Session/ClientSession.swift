@@ -91,15 +91,14 @@ final class ClientSession: Sendable {
     let isDetached: Bool
     let shipment: Shipment
     let logger: Logger
-    let initializerWarning: InitializerWarning
+    let initializer: TaskInitializer?
     let hasWarnedOfRetries = Atomic(false)
-    let hasWarnedOfSteps = Atomic(false)
 
     init(_ settings: ClientSettings, _ forwarder: OutputForwarder, isLocal: Bool) throws(IsthmusError) {
         isDetached = settings.purpose == .detached
         shipment = settings.shipment
         logger = settings.logger ?? Logger(label: "isthmus")
-        initializerWarning = InitializerWarning(settings.initializer, logger: logger)
+        initializer = settings.initializer
         ForwardingWrappers.report { LibraryWarning.log($0) }
         self.isLocal = isLocal
         self.forwarder = forwarder
@@ -158,7 +157,6 @@ final class ClientSession: Sendable {
         _ call: CheckedCall, _ arguments: NeutralEncoding, dependencies: [TaskHandle], isValue: Bool
     ) async throws -> (envelope: [UInt8], bytes: Int) {
         let envelope = isValue ? [] : try Envelope.current(for: call.function, call.options)
-        if !envelope.isEmpty, call.function.caching != nil { Envelope.warnIfNotInKey(logger) }
         guard envelope.count + arguments.count <= Limits.payloadBytesMax else {
             throw IsthmusError.limit("with their context, the arguments exceed payloadBytesMax: send less")
         }

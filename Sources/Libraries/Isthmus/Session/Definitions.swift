@@ -38,7 +38,7 @@ final class CheckedCall: Sendable {
 extension ClientSession {
     func check(_ function: TaskFunction, _ options: TaskOptions) throws(IsthmusError) -> CheckedCall {
         if let last = state.withLock({ $0.definitions.last?.call }), last.function == function,
-            last.options == options
+            ExactOptions(last.options) == ExactOptions(options)
         {
             return last
         }
@@ -52,20 +52,12 @@ extension ClientSession {
         else { return }
         logger.warning("\(warning)")
     }
-
-    func warnOfStepsWithoutCode() {
-        guard !hasWarnedOfSteps.exchange(true, ordering: .relaxed) else { return }
-        let warning =
-            "the Python steps of Swift jobs will run without this client's files and environment, because a "
-            + "job keeps at most \(Limits.serviceValueBytesMax >> 20) MiB: install the code on the workers"
-        logger.warning("\(warning)")
-    }
 }
 
 /// The functions and options that the scheduler knows of a session.
 struct Definitions {
     private var functions = Numbering<TaskFunction>(capacity: Limits.functionsKeptMax)
-    private var options = Numbering<TaskOptions>(capacity: Limits.optionSetsKeptMax)
+    private var options = Numbering<ExactOptions>(capacity: Limits.optionSetsKeptMax)
     /// Nil once any other function was looked up, which may have ended these numbers.
     fileprivate private(set) var last: (call: CheckedCall, numbers: (UInt32, UInt32))?
 
@@ -96,12 +88,32 @@ struct Definitions {
 
     mutating func number(of set: TaskOptions, _ outbox: inout [ClientRequest]) throws(IsthmusError) -> UInt32
     {
-        if let known = options.find(set) { return known }
+        if let known = options.find(ExactOptions(set)) { return known }
         if let problem = set.sizeProblem { throw .invalidOptions(problem) }
         outbox += options.makeRoom().map { .forgetOptions($0) }
-        let number = options.add(set)
+        let number = options.add(ExactOptions(set))
         outbox.append(.defineOptions(number, set.fields))
         return number
+    }
+}
+
+/// Options that are equal only if the names in them have the same bytes.
+private struct ExactOptions: Hashable, Sendable {
+    private let options: TaskOptions
+    private var names: Set<[ExactName]> = []
+
+    init(_ options: TaskOptions) {
+        self.options = options
+        if let name = options.name { add("name", name) }
+        if case .host(let name, _, _)? = options.role { add("actor", name) }
+        for (key, value) in options.placement.affinity { add("affinity", key, value) }
+        for (key, value) in options.placement.antiAffinity { add("anti_affinity", key, value) }
+    }
+
+    /// ASCII has one spelling, so the usual options allocate nothing here.
+    private mutating func add(_ option: String, _ name: String, _ value: String = "") {
+        if name.utf8.allSatisfy({ $0 < 0x80 }), value.utf8.allSatisfy({ $0 < 0x80 }) { return }
+        names.insert([option.exact, name.exact, value.exact])
     }
 }
 

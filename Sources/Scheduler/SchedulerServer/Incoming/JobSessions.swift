@@ -66,6 +66,9 @@ final class JobSessions: Part {
         var last: UInt32 = 0
     }
 
+    /// The number of the initializer's function. Jobs have the number 1, and those above this one.
+    private static let initializerNumber = CodeSetup.number + 1
+
     private var defined: [SessionID: Defined] = [:]
     /// Until all workers are back, the core takes each task that one of them brings for begun. So these are
     /// cancelled once more after that.
@@ -160,7 +163,7 @@ final class JobSessions: Part {
                 try take(.forgetOptions, from: client) { $0.uint32(number) }
             }
         }
-        let number = known.last == 0 ? 1 : max(known.last, CodeSetup.number) + 1
+        let number = known.last == 0 ? 1 : max(known.last, Self.initializerNumber) + 1
         try take(.defineFunction, from: client) {
             $0.functionHead(function: number, kind: job.kind, digest: job.digest)
             $0.inlinePayload(job.definition.codec, job.definition.bytes)
@@ -183,10 +186,24 @@ final class JobSessions: Part {
                 $0.inlinePayload(code.codec, code.bytes)
             }
         }
+        if known.last == 0, let initializer = job.initializer { try setUp(initializer, in: client) }
         known.numbers[key] = number
         known.last = number
         defined[client.about.session] = known
         return number
+    }
+
+    private func setUp(_ initializer: JobInitializer, in client: ClientPeer) throws(WireError) {
+        let number = Self.initializerNumber
+        try take(.defineFunction, from: client) {
+            $0.functionHead(function: number, kind: initializer.kind, digest: initializer.digest)
+            $0.inlinePayload(initializer.definition.codec, initializer.definition.bytes)
+        }
+        try take(.setup, from: client) {
+            $0.uint32(number)
+            $0.uint32(0)
+            $0.inlinePayload(initializer.arguments.codec, initializer.arguments.bytes)
+        }
     }
 
     private func take(

@@ -75,15 +75,11 @@ import Testing
         #expect(records.first?.metadata?["python.logger"] == "shop")
     }
 
-    @Test func `A client warns once that its jobs run without its initializer`() async throws {
-        let log = LogRecorder(from: .info)
-        let client = try await Client.makeEmbedded(
-            slots: 1, python: Build.python, binary: Build.binary,
-            initializer: TaskInitializer(.python("builtins:dict")),
-            logger: log.logger)
-        for _ in 0..<2 { try await client.enqueue(.python("builtins:abs"), -1, delay: .seconds(3_600)) }
-        let messages = log.all
-        #expect(messages.count { $0.contains("without this client's initializer") } == 1)
+    @Test func `A job runs after the initializer of its client`() async throws {
+        let client = try await Client(
+            connecting: SharedCluster.client.address,
+            initializer: TaskInitializer(.python("os:chdir"), "/usr"))
+        #expect(try await client.enqueue(.python("os:getcwd")).result(as: String.self) == "/usr")
         await client.close()
     }
 
@@ -130,20 +126,21 @@ import Testing
         #expect(try await kept.value == (isByTask ? 7 : -7))
     }
 
-    @Test func `A cached call with the context of a request warns once`() async throws {
-        let log = LogRecorder(from: .info)
-        let client = try await Client.makeEmbedded(
-            slots: 1, python: Build.python, binary: Build.binary,
-            logger: log.logger)
+    @Test func `Calls with different headers do not share a cached result`() async throws {
+        let client = try await SharedCluster.client
         TaskHooks.add(Tenants())
         defer { TaskHooks.remove(Tenants.self) }
-        let cached = TaskFunction.swift("add1").cached()
-        for name in ["north", "south"] {
-            try await Tenants.$name.withValue(name) { _ = try await client.submit(cached, 1, as: Int.self) }
+        let draw = TaskFunction.swift("draw").cached()
+        let weights = [uniqueName(): 1]
+        var drawn: [[Int]] = []
+        for name in ["north", "south", nil, "north"] {
+            let future = try await Tenants.$name.withValue(name) {
+                try await client.submit(draw, weights, as: [Int].self)
+            }
+            drawn.append(try await future.value)
         }
-        let messages = log.all
-        #expect(messages.count { $0.contains("cached call (tenant)") } == 1)
-        await client.close()
+        #expect(Set(drawn).count == 3)
+        #expect(drawn[0] == drawn[3])
     }
 
     @Test func `The elements of a map get the context in which it was made`() async throws {

@@ -176,19 +176,21 @@ private struct Story {
         #expect(try await StepCluster.client.job(story.job.id).result(as: String.self) == "tea")
     }
 
-    @Test func `A Swift job runs with a warning if the modules are too large`() async throws {
+    @Test func `A stored function is refused if the modules are too large`() async throws {
         let folder = NSTemporaryDirectory() + "/" + uniqueName()
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        let noise = Data((0..<(9 << 20)).map { _ in UInt8.random(in: 0 ... .max) })
         let module = folder + "/weights.py"
-        try noise.write(to: URL(filePath: module))
-        let log = LogRecorder()
-        let client = try await Client(
-            connecting: StepCluster.client.address, pythonModules: [module], logger: log.logger)
-        #expect(try await client.enqueue(.swift("total"), [2, 3]).result(as: Double.self) == 5)
+        try Data(count: 9 << 20).write(to: URL(filePath: module))
+        let client = try await Client(connecting: StepCluster.client.address, pythonModules: [module])
+        let ofJob = await #expect(throws: IsthmusError.self) {
+            _ = try await client.enqueue(.swift("total"), [2, 3])
+        }
+        let ofQueue = await #expect(throws: IsthmusError.self) {
+            try await client.queue(uniqueName(), of: Int.self).serve(.python("weights:load"))
+        }
+        #expect(ofJob?.code == .limit && ofQueue?.code == .limit)
         await client.close()
-        #expect(log.all.contains { $0.hasPrefix("the Python steps of Swift jobs will run without") })
     }
 
     @Test func `Only a job has steps`() async throws {

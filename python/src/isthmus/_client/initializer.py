@@ -7,6 +7,7 @@ from typing import Any
 
 from .._protocol import client_records, wire
 from .._session.link.swift_definitions import swift_number
+from .._tasks.shipping import shipment
 from .._tasks.submitter import Submitter
 from .._values import command
 from .._values.pickling.packing import neutral_arguments, pack
@@ -20,6 +21,7 @@ def set_up(submitter: Submitter, initializer: Callable[..., object], initargs: t
         TypeError: an argument of a Swift function cannot be represented in Swift, or is a future.
     """
     engine = submitter.engine
+    shipment.of_engine[engine].initializer = initializer, initargs
     if isinstance(initializer, SwiftFunction):
         if isinstance(initializer, command.Command):
             raise TypeError("a command is no initializer: submit it, or call it from a function")

@@ -18,7 +18,7 @@ from . import jobs
 from .enqueued import EPOCH, Job
 from .handle import calls_of, check_integer, check_name, microseconds
 from .job_calls import request
-from .job_definitions import checked_options, definition_of, warn_once, withheld_parameters
+from .job_definitions import checked_options, definition_of, withheld_parameters
 from .steps import Steps
 
 #: The scheduler's `rateCountMax`.
@@ -118,10 +118,9 @@ def enqueue(
     calls = calls_of(client)
     options = checked_options(function, task_options)
     about, payloads = jobs.describe(calls.engine, "enqueue", function, task_options, call, with_code=False)
-    jobs.warn_of_initializer(client, "enqueue", about)
     taken = [*task_options, *(_OPTIONS_OF_RULES.get(rule, rule) for rule in rules)]
-    for warning in withheld_parameters("enqueue", function, call, taken):
-        warn_once(calls.engine, warning)
+    if complaints := withheld_parameters("enqueue", function, call, taken):
+        raise TypeError(complaints[0])
     defined, (codec, data) = records.decode_payloads(payloads)
     if hooks and about["kind"] != wire.KIND_COMMAND:
         data = with_context(codec, data, options.name)

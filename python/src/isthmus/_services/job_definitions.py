@@ -1,4 +1,4 @@
-"""Jobs share their *definition*: the function, its options and the client's code.
+"""Jobs share their *definition*: the function, its options, and the client's code and initializer.
 
 It is named by its digest, and sent only if the scheduler does not have it.
 """
@@ -6,24 +6,17 @@ It is named by its digest, and sent only if the scheduler does not have it.
 from __future__ import annotations
 
 import inspect
-import logging
 import sys
-import weakref
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from hashlib import blake2b
 from typing import Any, Final
 
-from .._protocol import service_records as records
-from .._protocol import wire
-from .._session.threads.engine import Engine
 from .._tasks.owner import Owner
-from .._tasks.shipping import shipment
 from .._tasks.task import TaskFunction
 from .._values.command import Command
-from ..errors import LimitExceeded
 from ..options import SwiftFunction, TaskOptions
-from . import jobs, limits
+from . import jobs
 from .calls import Calls
 from .handle import calls_of, packed
 from .job_calls import JobChanges, change, request
@@ -31,7 +24,6 @@ from .steps import Steps
 
 #: The name of a definition has a digest, the module, and at most 255 bytes.
 _MODULE_BYTES_MAX: Final = 200
-_warnings: Final[weakref.WeakKeyDictionary[Engine, set[str]]] = weakref.WeakKeyDictionary()
 
 
 def update(
@@ -49,20 +41,14 @@ def definition_of(
     calls: Calls, function: object, about: dict[str, object], payload: bytes, with_code: TaskOptions | None
 ) -> tuple[str, Callable[[], Steps[object]]]:
     """The name of a definition, and a function that sends it."""
-    if with_code is None:
-        code, code_digest = b"", b""
-    elif about["kind"] == wire.KIND_SWIFT and not with_code.drives:
-        code, code_digest = _code_of_steps(calls.engine, with_code, len(payload))
-    else:
-        code, code_digest = _code(calls.engine, with_code, len(payload))
+    setups = jobs.NO_SETUPS if with_code is None else jobs.setups_of(calls.engine, with_code, len(payload))
     # The definition runs with the Python of the client that has sent it.
-    name = blake2b(packed(about) + code_digest + bytes(sys.version_info[:2]), digest_size=16).hexdigest()
+    name = blake2b(packed(about) + setups.digest + bytes(sys.version_info[:2]), digest_size=16).hexdigest()
     if module := module_of(function):
         name += f"@{module}"
 
     def define() -> Steps[object]:
-        setup = records.payload(wire.PICKLE, code) if code else b""
-        return request(calls, "define", name, payload + setup, **about, code=bool(code))
+        return request(calls, "define", name, payload + setups.encoded(), **about, **setups.arguments)
 
     return name, define
 
@@ -104,54 +90,15 @@ def withheld_parameters(
     call: tuple[tuple[Any, ...], dict[str, Any]],
     options: Collection[str],
 ) -> list[str]:
-    """A warning for each of the `options` that is also a parameter which the call leaves open."""
+    """A complaint for each of the `options` that is also a parameter which the call leaves open."""
     # `inspect.signature` is too slow for each step.
     code = getattr(inspect.unwrap(function), "__code__", None) if options else None
     if code is None:
         return []
     first = min(len(call[0]) + inspect.ismethod(function), code.co_argcount)
     return [
-        f"{asked}() takes {name} as its own option, so {code.co_name}() does not get it. To set the "
-        f"parameter, which also ends this warning, write kwargs={{{name!r}: ...}}"
+        f"{asked}() takes {name} as its own option, so {code.co_name}() does not get it. Give the "
+        f"parameter a value of its own, with kwargs={{{name!r}: ...}}"
         for name in code.co_varnames[first : code.co_argcount + code.co_kwonlyargcount]
         if name in options and name not in call[1]
     ]
-
-
-def warn_once(engine: Engine, text: str) -> None:
-    """Log a warning, unless this client has logged it before."""
-    logged = _warnings.setdefault(engine, set())
-    if text not in logged:
-        logged.add(text)
-        logging.getLogger("isthmus").warning("%s", text)
-
-
-def _code_of_steps(engine: Engine, options: TaskOptions, taken: int) -> tuple[bytes, bytes]:
-    """The Python steps of a Swift job need the code. A job without any must not be refused for it."""
-    if options.has_engine:
-        return b"", b""
-    try:
-        return _code(engine, options, taken)
-    except LimitExceeded:
-        warn_once(
-            engine,
-            "the Python steps of Swift jobs will run without this client's files and env, because a job "
-            f"keeps at most {limits.MESSAGE_BYTES_MAX >> 20} MiB: install the code on the workers",
-        )
-        return b"", b""
-
-
-def _code(engine: Engine, options: TaskOptions, taken: int) -> tuple[bytes, bytes]:
-    shipped = shipment.of_engine[engine]
-    if shipped.has_code and options.has_engine:
-        raise ValueError(
-            "enqueue() cannot bring packages, py_modules or working_dir to the engine of the option backend"
-        )
-    code, digest = shipped.for_enqueued()
-    if code and taken + len(code) > limits.MESSAGE_BYTES_MAX:
-        raise LimitExceeded(
-            f"the function takes {taken + len(code)} bytes with this client's files, and a job keeps at "
-            f"most {limits.MESSAGE_BYTES_MAX}. Nothing was sent. Install the code on the workers",
-            taken + len(code),
-        )
-    return code, digest

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import inspect
-import logging
 import weakref
 from collections.abc import Callable
 from dataclasses import replace
 from hashlib import blake2b
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from isthmus_bridge.values import neutral
 
@@ -18,7 +17,6 @@ from .._protocol import service_records as records
 from .._protocol import wire
 from .._session.link.option_sets import option_set, with_name
 from .._session.threads.engine import Engine
-from .._tasks.owner import Owner, session_of
 from .._tasks.shipping import shipment
 from .._tasks.task import TaskFunction
 from .._tasks.ties.functions import resolved
@@ -30,8 +28,24 @@ from ..errors import LimitExceeded
 from ..options import CONCURRENCY_MAX, SwiftFunction, TaskOptions
 from . import limits
 
-_warned_of_initializer: Final[weakref.WeakSet[Engine]] = weakref.WeakSet()
 _DEFAULTS: Final = TaskOptions()
+
+
+class Setups(NamedTuple):
+    """What a job keeps of its client's settings, as additions to the call that defines it."""
+
+    arguments: dict[str, object]
+    payloads: tuple[tuple[int, bytes], ...]
+    digest: bytes
+
+    def encoded(self) -> bytes:
+        """The payloads as they are sent."""
+        return b"".join(records.payload(*payload) for payload in self.payloads)
+
+
+NO_SETUPS: Final = Setups({}, (), b"")
+#: Each `enqueue` asks for the initializer, so it is pickled only once.
+_initializers: Final[weakref.WeakKeyDictionary[Engine, Setups]] = weakref.WeakKeyDictionary()
 
 
 def options_of(given: dict[str, Any], asked: str) -> TaskOptions:
@@ -95,45 +109,60 @@ def describe(
         "options": option_set(options).encoded,
         "function": name,
     }
-    if (kind == wire.KIND_PYTHON or options.drives) and with_code:
-        code, loss = _kept_code(engine, options, limits.MESSAGE_BYTES_MAX - size)
-        if loss:
-            _report_loss(engine, asked, name, loss)
-        if code:
-            arguments["code"] = True
-            payloads.append(records.payload(wire.PICKLE, code))
+    if (kind != wire.KIND_COMMAND or options.drives) and with_code:
+        setups = setups_of(engine, options, size)
+        shipment.of_engine[engine].has_jobs = True
+        arguments |= setups.arguments
+        payloads.append(setups.encoded())
     return arguments, b"".join(payloads)
 
 
-def warn_of_initializer(client: Owner, asked: str, job: dict[str, object]) -> None:
-    """Say once that jobs lack what the initializer sets up. That is no error: they may not need it."""
-    session = session_of(client)
-    has_one = session.initializer and callable(session.initializer[0])
-    if has_one and job["kind"] == wire.KIND_PYTHON and session.engine not in _warned_of_initializer:
-        _warned_of_initializer.add(session.engine)
-        logging.getLogger("isthmus").warning(
-            "%s(): %s will run without this client's initializer: if it needs that, call it in the function",
-            asked,
-            job["function"],
-        )
+def setups_of(engine: Engine, options: TaskOptions, taken: int) -> Setups:
+    """The client's code and initializer, for a function of `taken` bytes. Raises if they cannot apply.
 
-
-def _report_loss(engine: Engine, asked: str, name: str, loss: str) -> None:
-    if shipment.of_engine[engine].packages:
-        raise ValueError(f"{asked}(): {name} would run without its packages and {loss}")
-    logging.getLogger("isthmus").warning("%s(): %s will run without %s", asked, name, loss)
-
-
-def _kept_code(engine: Engine, options: TaskOptions, room: int) -> tuple[bytes, str]:
-    """The client's code for a job, and what it cannot keep. That is no error: workers may have the code."""
+    A Swift function needs the Python code too, for its steps and nested tasks.
+    """
     shipped = shipment.of_engine[engine]
-    code, loss = shipped.for_job(with_files=True), ""
-    too_large = f"a definition keeps at most {limits.MESSAGE_BYTES_MAX >> 20} MiB"
-    if shipped.has_code and (options.has_engine or len(code) > room):
-        why = "other engines get no files" if options.has_engine else too_large
-        loss = f"this client's py_modules and working_dir, because {why}: install the code where it runs"
-        code = shipped.for_job(with_files=False)
-    return (code, loss) if len(code) <= room else (b"", f"this client's files and env, because {too_large}")
+    if shipped.has_code and options.has_engine:
+        raise ValueError(
+            "a stored function cannot bring packages, py_modules or working_dir to the engine of the option "
+            "backend: install them there, and use a client without them"
+        )
+    setups = NO_SETUPS
+    if shipped.initializer is not None:
+        if engine not in _initializers:
+            _initializers[engine] = _initializer(engine, *shipped.initializer)
+        setups = _initializers[engine]
+    codec, code, digest = shipped.for_job()
+    if code:
+        payloads = ((codec, code), *setups.payloads)
+        setups = Setups({**setups.arguments, "code": True}, payloads, digest + setups.digest)
+    size = taken + sum(len(data) for _, data in setups.payloads)
+    if setups.payloads and size > limits.MESSAGE_BYTES_MAX:
+        raise LimitExceeded(
+            f"the function takes {size} bytes with this client's files and initializer, and the cluster "
+            f"stores at most {limits.MESSAGE_BYTES_MAX} for a function. Nothing was sent. Ship fewer files, "
+            "or install them on the workers and use a client without them",
+            size,
+        )
+    return setups
+
+
+def _initializer(engine: Engine, function: Callable[..., Any], args: tuple[Any, ...]) -> Setups:
+    if isinstance(function, SwiftFunction):
+        kind, codec = wire.KIND_SWIFT, wire.NEUTRAL
+        definition = neutral.pack(function.name)
+        call = _for_swift(engine, function, args, {})
+    else:
+        kind, codec = wire.KIND_PYTHON, wire.PICKLE
+        with Tie(engine, _DEFAULTS, "an initializer runs everywhere").pickling(warns=False):
+            definition, call = _for_python(engine, function, (args, {}))
+    digest = blake2b(definition, digest_size=16).digest()
+    return Setups(
+        {"initializer_kind": kind, "initializer_digest": digest},
+        ((codec, definition), (codec, call)),
+        digest + blake2b(call).digest(),
+    )
 
 
 def _sharing(function: Callable[..., Any], options: TaskOptions, unfinished_max: int | None) -> TaskOptions:

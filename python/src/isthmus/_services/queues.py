@@ -243,8 +243,8 @@ class Queue(Sender, Generic[T]):
     ) -> None:
         """Run `fn(value)` on the cluster as a task for each message, even after this client has ended.
 
-        The cluster stores the function with the client's shipped code and `env`. Results are discarded. If a
-        task fails permanently, its message becomes a dead letter.
+        The cluster stores the function with the client's shipped code, `env` and initializer. Results are
+        discarded. If a task fails permanently, its message becomes a dead letter.
 
         Args:
             fn: a Python callable, or `swift(name)`. It replaces the function of an earlier `serve`.
@@ -257,7 +257,6 @@ class Queue(Sender, Generic[T]):
         job, payloads = jobs.describe(
             self._calls().engine, "serve", fn, {**task_options}, unfinished_max=concurrency
         )
-        jobs.warn_of_initializer(self._owner(), "serve", job)
         self._ask("serve", payloads, concurrency=concurrency, **job)
 
     def unserve(self) -> bool:

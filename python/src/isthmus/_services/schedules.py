@@ -144,7 +144,6 @@ class Schedule(Handle):
         else:
             raise TypeError(f"when is a cron expression, a number of seconds or a timedelta, not {when!r}")
         job, payloads = jobs.describe(self._calls().engine, "schedule", function, task_options, call)
-        jobs.warn_of_initializer(self._owner(), "schedule", job)
         self._ask("put", payloads, **job, **rules)
 
 

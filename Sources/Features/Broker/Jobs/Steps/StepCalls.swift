@@ -148,7 +148,8 @@ extension Jobs {
         try checkRoom(for: asked.offset + call.valueBytes, host)
         var arguments = call.values.last
         if asked.offset > 0, let rest = arguments {
-            guard let first = steps.pieces.removeValue(forKey: request.name), first.count == asked.offset
+            guard let first = steps.pieces.removeValue(forKey: request.name.exact),
+                first.count == asked.offset
             else { return }
             arguments = EncodedValue(rest.codec, first + rest.bytes)
         }
@@ -167,11 +168,12 @@ extension Jobs {
     private func define(_ asked: Asking, in job: EnqueuedJob, for call: Call, _ host: ServiceHost)
         throws(ServiceFailure) -> JobDefinition?
     {
-        let code = try asked.given.flag("without_code") == true ? nil : job.definition?.template.code
-        let source = code == nil ? "" : job.definition?.name.prefix { $0 != "@" } ?? ""
+        let parent = try asked.given.flag("without_code") == true ? nil : job.definition?.template
+        let source = parent?.hasSetups != true ? "" : job.definition?.name.prefix { $0 != "@" } ?? ""
         let name = "\(source)/\(asked.definition)"
         if let known = state.definitions[name] { return known }
-        let template = try Job(call, asked.given, title: Job.titleOfEnqueued, host).shared(with: code)
+        let template = try Job(call, asked.given, title: Job.titleOfEnqueued, host)
+            .shared(withSetupsOf: parent)
         try checkRoom(for: template.bytes, host)
         record(.define(name, template), host)
         return state.definitions[name]
@@ -217,7 +219,8 @@ extension Jobs {
     }
 
     func answerCalls(for row: EnqueuedJob, _ host: ServiceHost) {
-        guard let step = row.step, let calls = step.job.steps?.calls.removeValue(forKey: step.request.name)
+        guard let step = row.step,
+            let calls = step.job.steps?.calls.removeValue(forKey: step.request.name.exact)
         else { return }
         for call in calls where call.isOpen { answer(call, about: row, host) }
     }

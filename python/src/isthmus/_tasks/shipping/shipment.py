@@ -8,7 +8,7 @@ import os
 import pickle
 import threading
 import weakref
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from isthmus_bridge.runtime.shipping import sessions
@@ -57,9 +57,11 @@ class Shipment:
         #: The sessions from which it descends, with their restarts, which count for this one too.
         self._inherited: dict[int, int] = {}
         self._is_of_task = False
-        #: Whether it has defined a job since its last restart.
-        self._has_jobs = False
-        self._enqueued: tuple[bytes, bytes] | None = None
+        #: The initializer of its client with the arguments, which jobs take along.
+        self.initializer: tuple[Callable[..., object], tuple[Any, ...]] | None = None
+        #: Whether it has defined a schedule or served a queue since its last restart.
+        self.has_jobs = False
+        self._for_job: tuple[int, bytes, bytes] | None = None
         self._session = self._restarts = self._sent_bytes = 0
         self._lock = threading.Lock()
 
@@ -121,29 +123,28 @@ class Shipment:
                 inherited=list(self._inherited.items()), packages=self.packages,
             )  # fmt: skip
 
-    def for_job(self, *, with_files: bool) -> bytes:
-        """The arguments of the one setup of a job, which has the present state; empty if it needs none."""
-        with self._lock:
-            now, self._has_jobs = self.for_new_session(), True
-        with_files = with_files and now.has_code
-        # Equal jobs of different clients have equal arguments.
-        restarts = [pair for pair in now._inherited.items() if pair[1]]
-        if not (with_files or now.env or now.max_tasks or restarts):
-            return b""
-        return _arguments(
-            now.files if with_files else {}, env=now.env, has_working_dir=with_files and now.has_working_dir,
-            max_tasks=now.max_tasks, inherited=restarts, packages=now.packages,
-        )  # fmt: skip
+    def for_job(self) -> tuple[int, bytes, bytes]:
+        """The codec, arguments and digest of the setup that gives a job the present code, if it needs one.
 
-    def for_enqueued(self) -> tuple[bytes, bytes]:
-        """The same with its digest. It is made once for each restart, because each `enqueue` asks for it."""
+        They are made once for each restart, because each `enqueue` asks for them.
+        """
         from hashlib import blake2b
 
         with self._lock:
-            if self._enqueued is None:
-                code = self.for_new_session().for_job(with_files=True)
-                self._enqueued = code, blake2b(code).digest()
-            return self._enqueued
+            if self._for_job is None:
+                codec, data = self.for_new_session()._whole_setup()
+                self._for_job = codec, data, blake2b(data).digest()
+            return self._for_job
+
+    def _whole_setup(self) -> tuple[int, bytes]:
+        # Equal jobs of different clients have equal arguments.
+        restarts = [pair for pair in self._inherited.items() if pair[1]]
+        if not (self.has_code or self.env or self.max_tasks or restarts):
+            return wire.NEUTRAL, b""
+        return _arguments(
+            self.files, env=self.env, has_working_dir=self.has_working_dir, max_tasks=self.max_tasks,
+            inherited=restarts, packages=self.packages,
+        )  # fmt: skip
 
     def read_again(self) -> Mapping[str, File]:
         """The files as they are now."""
@@ -164,8 +165,8 @@ class Shipment:
             # Counted first: after an interrupt, a number may be missing, but must not be used twice.
             self._restarts, self._sent_bytes = self._restarts + 1, sent
             _send(engine, changed, 0, removed=sorted(self.files.keys() - now), restart=self._restarts)
-            self.files, self._enqueued = now, None
-            had_jobs, self._has_jobs = self._has_jobs, False
+            self.files, self._for_job = now, None
+            had_jobs, self.has_jobs = self.has_jobs, False
         if had_jobs:
             logging.getLogger("isthmus").warning(
                 "restart_executors() does not change served queues and schedules: define them again%s",
@@ -214,20 +215,20 @@ def _call(new: Mapping[str, File], packages: str = "", **more: Any) -> tuple[tup
     return (mark,), more
 
 
-def _arguments(new: Mapping[str, File], **more: Any) -> bytes:
-    return pickle.dumps(_call(new, **more), 5)
-
-
-def _send(engine: Engine, new: Mapping[str, File], flags: int, **more: Any) -> None:
+def _arguments(new: Mapping[str, File], **more: Any) -> tuple[int, bytes]:
     from isthmus_bridge.values import neutral
 
     args, kwargs = _call(new, **more)
     try:
         # Swift executors read it too, for the Python tasks that their functions submit.
-        codec, data = wire.NEUTRAL, neutral.pack({"args": list(args), "kwargs": kwargs})
+        return wire.NEUTRAL, neutral.pack({"args": list(args), "kwargs": kwargs})
     except neutral.NeutralError:
         # A name or a variable is not in UTF-8. Such a function warns that it cannot pass them on.
-        codec, data = wire.PICKLE, _arguments(new, **more)
+        return wire.PICKLE, pickle.dumps((args, kwargs), 5)
+
+
+def _send(engine: Engine, new: Mapping[str, File], flags: int, **more: Any) -> None:
+    codec, data = _arguments(new, **more)
     payload, attachments = wire.payload(codec, data, ())
     outbox = engine.outbox
     with outbox.lock:
