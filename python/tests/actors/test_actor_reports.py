@@ -31,11 +31,3 @@ def test_close_raises_the_error_of_stop_once_and_ends_all_actors(cluster: Client
         pool.close()
     assert all(isinstance(actor.write().exception(), ActorEnded) for actor in pool.actors)
     pool.close()
-
-
-def test_an_actor_of_another_class_is_named(cluster: Client, caplog: pytest.LogCaptureFixture) -> None:
-    first = cluster.actor(Writer, name="writer")
-    assert cluster.actor(Writer, name="writer", get_if_exists=True) == first
-    assert "in place of" not in caplog.text
-    cluster.actor(AsyncWriter, name="writer", get_if_exists=True).kill()
-    assert "made by Writer, and is used in place of AsyncWriter" in caplog.text

@@ -248,7 +248,7 @@ class Settings:
 
 def arguments(n):
     return [
-        Settings(1), {"a", "b", "c", str(n)}, decimal.Decimal(n), datetime.date(2020, 1, n),
+        Settings(n), {"a", "b", "c", str(n)}, decimal.Decimal(n), datetime.date(2020, 1, n),
         re.compile("a" * n), lambda: n, numpy.zeros((n, 2 // n)), numpy.array([str(n)], object),
         collections.deque([n]), logging.getLogger(str(n)), LogisticRegression().fit([[0], [n]], [0, 1]),
     ]
@@ -257,7 +257,7 @@ with isthmus.Client(sys.argv[1]) as client:
     def make(values):
         return client.actor_pool(list, values, size=1, serving=isthmus.Serving(name=sys.argv[2]))
     make(arguments(1)).ready()
-    for place, other in list(enumerate(arguments(2)))[1:]:
+    for place, other in enumerate(arguments(2)):
         values = arguments(1)
         values[place] = other
         try:
@@ -265,21 +265,16 @@ with isthmus.Client(sys.argv[1]) as client:
         except isthmus.ActorExists:
             continue
         sys.exit(f"shared with another {other!r}")
-    print("now another private attribute", file=sys.stderr)
-    make([Settings(2), *arguments(1)[1:]])
 """
 
 
-def test_a_pool_with_a_name_refuses_other_arguments_and_warns_of_other_private_attributes(client):
+def test_a_pool_with_a_name_refuses_other_arguments(client):
     name = f"models-{uuid.uuid4()}"
     for seed in "12":
         command = [sys.executable, "-c", NAMED, client.address, name]
         variables = os.environ | {"PYTHONHASHSEED": seed}
         done = subprocess.run(command, env=variables, timeout=WAIT, stderr=PIPE, text=True, check=False)
         assert done.returncode == 0, done.stderr
-        before, _, after = done.stderr.partition("now another private attribute")
-        assert "differ" not in before
-        assert "private attributes differ" in after
     client.get_actor(f"{name}-0").kill()
 
 

@@ -25,7 +25,7 @@ class About:
     repeats_calls: bool
     #: Whether arguments are built from type hints. Swift encodes them differently then.
     uses_hints: bool = False
-    #: For a member of a pool with a name: the digest of what it was made from.
+    #: For an actor with a name: the digest of what it was made from. Stored ones may lack it.
     version: str = ""
     #: Whether its calls may pass those that wait for their arguments.
     is_unordered: bool = False
@@ -48,6 +48,10 @@ class About:
             facts["unordered"] = True
         return json.dumps(facts, separators=(",", ":"))
 
+    def fitting(self) -> About:
+        """The same without the names of the methods, if its text is too long with them."""
+        return self if len(self.text) <= limits.ABOUT_BYTES_MAX else replace(self, methods=None)
+
 
 def about_constructor(constructor: Any, *, repeats_calls: bool, is_unordered: bool = False) -> About:
     """Describe the actor that a constructor will make."""
@@ -56,8 +60,7 @@ def about_constructor(constructor: Any, *, repeats_calls: bool, is_unordered: bo
     kind = actors.class_of(constructor)
     methods = None if kind is None or hasattr(kind, "__getattr__") else tuple(actors.method_names(kind))
     name = function_name(constructor).rpartition("<locals>.")[2][:TASK_NAME_CHARACTERS_MAX]
-    about = About(False, name, methods, repeats_calls, is_unordered=is_unordered)
-    return about if len(about.text) <= limits.ABOUT_BYTES_MAX else replace(about, methods=None)
+    return About(False, name, methods, repeats_calls, is_unordered=is_unordered).fitting()
 
 
 def read_about(text: str) -> About:
@@ -69,7 +72,8 @@ def read_about(text: str) -> About:
         # The second is Swift's spelling. Both are in stored state.
         repeats = facts.get("repeat_calls", facts.get("repeat")) is True
         is_swift, uses_hints = facts["language"] == "swift", facts.get("hints") is True
-        version = str(facts.get("version", ""))
+        # The arguments of a Swift client cannot be compared with Python's.
+        version = str(facts.get("version", "swift" if "repeat" in facts else ""))
         is_unordered = facts.get("unordered") is True
         return About(is_swift, str(facts["type"]), names, repeats, uses_hints, version, is_unordered)
     except (ValueError, TypeError, LookupError, AttributeError):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import inspect
-import logging
 import math
 import threading
 import weakref
@@ -28,6 +27,7 @@ from ..future import Future
 from ..options import CONCURRENCY_MAX, ActorRole, SwiftFunction, TaskOptions
 from . import held_up, limits
 from .about import About, about_constructor
+from .digest import digest_of
 from .listing import find
 from .target import OF_HOST, Target, check_call_options
 
@@ -132,8 +132,13 @@ class Recipe:
         """The request for a member that outlives this process, unless another process has made it."""
         other = copy.copy(self)
         other._settings = replace(self._settings, name=name, detached=True, get_if_exists=True)
-        other._about = replace(self._about, version=version, methods=None)
-        role = self._of_host["role"]._replace(name=name, about=other._about.text)
+        other._about = replace(self._about, methods=None)
+        return other._with_version(version)
+
+    def _with_version(self, version: str) -> Recipe:
+        other = copy.copy(self)
+        other._about = replace(self._about, version=version).fitting()
+        role = self._of_host["role"]._replace(name=self._settings.name, about=other._about.text)
         other._of_host = self._of_host | {"role": role}
         return other
 
@@ -173,6 +178,8 @@ class Recipe:
         """Make an actor, or find the one with its name. With `code`, it always starts afresh from that."""
         client, name = self._client, self._settings.name
         calls_of(client)
+        if name is not None and not self._about.version:
+            return self._with_version(digest_of(self._constructor, args, kwargs)).make(args, kwargs, code)
         while True:
             found = None if name is None else find(client, name, {})
             if found is None:
@@ -184,30 +191,14 @@ class Recipe:
                     f"an actor named {name!r} exists already ({found.about.type} {found.id}): get it with "
                     "get_actor or get_if_exists=True, kill it, or choose another name"
                 )
-            elif self._about.version.partition("/")[0] not in ("", found.about.version.partition("/")[0]):
+            elif found.about.type != self._about.type or found.about.version not in ("", self._about.version):
                 raise ActorExists(
-                    f"the actor {name!r} has another class, other arguments or other code than this pool: "
-                    "put your release into the pool's name, or kill the old actors first"
+                    f"the actor {name!r} ({found.about.type} {found.id}) has another class, other arguments "
+                    "or other code, or a Swift client has made it: get it as it is with get_actor, kill it, "
+                    "or put your release into the name. If an argument holds a cache, leave that out in its "
+                    "__getstate__, or load the object in the constructor"
                 )
             else:
-                # No error, since a function and the class that it returns have different names too.
-                if found.about.type != self._about.type:
-                    logging.getLogger("isthmus").warning(
-                        "the actor %r was made by %s, and is used in place of %s: to get a new one, kill it "
-                        "or choose another name",
-                        name,
-                        found.about.type,
-                        self._about.type,
-                    )
-                elif self._about.version not in ("", found.about.version):
-                    # No error, since they may be caches, or an `id()` as in scikit-learn's vectorizers.
-                    logging.getLogger("isthmus").warning(
-                        "the actor %r was made with arguments whose private attributes differ from those "
-                        "given here, and keeps its own: if they are settings, choose another name for the "
-                        "pool; if they are caches, leave them out in __getstate__ or load the object in the "
-                        "constructor",
-                        name,
-                    )
                 return found.with_options(self._changes)
 
     def _submit(self, args: tuple[Any, ...], kwargs: dict[str, Any], code: Code | None) -> Future[Any]:

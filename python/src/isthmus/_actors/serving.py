@@ -32,6 +32,7 @@ class Serving:
     split_failed_batches: bool = True
     #: Processes that make a pool with the same name share its actors, `name-0`, `name-1` and so on. These
     #: live until `kill`: `close` only ends this process's use of them. It cannot be resized or replaced.
+    #: A pool with another class, other arguments or other code raises `ActorExists`.
     name: str | None = None
 
     def __post_init__(self) -> None:
