@@ -1,3 +1,5 @@
+internal import TaskModel
+
 /// Identifies one series of a metric.
 package struct MetricKey: Hashable, Sendable, CustomStringConvertible {
     package let name: String
@@ -6,6 +8,12 @@ package struct MetricKey: Hashable, Sendable, CustomStringConvertible {
     package init(_ name: String, _ labels: [String: String] = [:]) {
         self.name = name
         self.labels = labels
+    }
+
+    /// The names are ASCII, but the values of labels are the user's own texts.
+    package static func == (left: Self, right: Self) -> Bool {
+        left.name == right.name && left.labels.count == right.labels.count
+            && left.labels.allSatisfy { right.labels[$0.key]?.exact == $0.value.exact }
     }
 
     package var sortedLabels: [(name: String, value: String)] {

@@ -10,8 +10,8 @@ import Wire
 
 final class Counters: HostedService {
     let name: String
-    private var values: [String: Int64] = [:]
-    private var waiting: [String: [(call: Call, least: Int64)]] = [:]
+    private var values: [ExactName: Int64] = [:]
+    private var waiting: [ExactName: [(call: Call, least: Int64)]] = [:]
 
     init(name: String) { self.name = name }
 
@@ -39,7 +39,7 @@ final class Counters: HostedService {
             let least = try call.arguments("at_least").number("at_least") ?? 1
             if value >= least { return host.answer(call, .int(value)) }
             waiting[call.name, default: []].append((call, least))
-        case "list": try host.list(call, names: Array(values.keys) + waiting.keys, describe: describe)
+        case "list": try host.list(call, names: values.names + waiting.names, describe: describe)
         default: throw call.unknownVerb
         }
     }
@@ -71,7 +71,7 @@ final class Counters: HostedService {
     }
 
     func snapshot(_ write: (Change) -> Void) {
-        for (name, value) in values.sorted(by: { $0.key < $1.key }) { write(Change("set", name, [value])) }
+        for (name, value) in values.byName { write(Change("set", name, [value])) }
     }
 
     private func describe(_ name: String) -> NeutralValue? {

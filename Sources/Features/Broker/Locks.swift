@@ -26,11 +26,11 @@ final class Locks: HostedService {
     }
 
     let name = "locks"
-    private var locks: [String: Lock] = [:]
+    private var locks: [ExactName: Lock] = [:]
     private var holders: [Int64: Holder] = [:]
     private var tokens: [Owner: Set<Int64>] = [:]
     private var lastToken: Int64 = 0
-    private var waiting: [String: Deque<Call>] = [:]
+    private var waiting: [ExactName: Deque<Call>] = [:]
 
     var bytes: Int { holders.count * Limits.serviceRowBytes }
 
@@ -50,7 +50,7 @@ final class Locks: HostedService {
             grant(call, limit: limit, host)
         case "release":
             let token = try call.arguments("token").number("token") ?? 0
-            guard let holder = holders[token], holder.name == call.name,
+            guard let holder = holders[token], holder.name.exact == call.name.exact,
                 holder.owner.session == call.id.session,
                 let limit = locks[call.name]?.limit
             else {
@@ -61,7 +61,7 @@ final class Locks: HostedService {
             }
             host.finish(call, recording: Change("free", call.name, [token]))
             grantNext(call.name, limit: limit, host)
-        case "list": try host.list(call, names: locks.keys, describe: describe)
+        case "list": try host.list(call, names: locks.names, describe: describe)
         default: throw call.unknownVerb
         }
     }

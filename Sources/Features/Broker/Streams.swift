@@ -45,12 +45,12 @@ final class Streams: HostedService {
     let name = "streams"
     /// The items count as open calls of their producer.
     let bytes = 0
-    private var streams: [String: Stream] = [:]
+    private var streams: [ExactName: Stream] = [:]
     /// When the streams without a reader end.
-    private var deadlines: [String: Microseconds] = [:]
+    private var deadlines: [ExactName: Microseconds] = [:]
     private(set) var wakeUp = Microseconds.max
     /// The streams whose readers are about to repeat their calls over another link.
-    private var detached: [Owner: Set<String>] = [:]
+    private var detached: [Owner: Set<ExactName>] = [:]
     /// Until then, readers of the last leader may return. These sessions have.
     private var patienceEnd: Microseconds = 0
     private var returned: Set<SessionID> = []
@@ -62,7 +62,7 @@ final class Streams: HostedService {
             let stream = streams[call.name] ?? Stream()
             guard stream.reader == nil else { throw ServiceFailure(.invalid, "a stream has only one reader") }
             (stream.reader, streams[call.name], deadlines[call.name]) = (call, stream, nil)
-            detached[call.owner]?.remove(call.name)
+            detached[call.owner]?.remove(call.name.exact)
             if host.now < patienceEnd { returned.insert(call.id.session) }
         case "write":
             let arguments = try call.arguments("first", "digest")
@@ -76,7 +76,7 @@ final class Streams: HostedService {
         case "sync":
             _ = try call.arguments()
             try stream(ofProducer: call, host).syncs.append(call)
-        case "list": return try host.list(call, names: streams.keys, describe: describe)
+        case "list": return try host.list(call, names: streams.names, describe: describe)
         default: throw call.unknownVerb
         }
         advance(call.name, host)
@@ -87,7 +87,7 @@ final class Streams: HostedService {
         if call === stream.reader, !call.isOpen {
             stream.reader = nil
             if call.state == .detached {
-                detached[call.owner, default: []].insert(call.name)
+                detached[call.owner, default: []].insert(call.name.exact)
             } else {
                 end(call.name, at: host.now + Limits.abandonedStreamDelay)
             }
@@ -101,7 +101,7 @@ final class Streams: HostedService {
 
     func ownerLeft(_ owner: Owner, _ host: ServiceHost) {
         for name in detached.removeValue(forKey: owner) ?? [] {
-            end(name, at: host.now + Limits.abandonedStreamDelay)
+            end(name.text, at: host.now + Limits.abandonedStreamDelay)
         }
     }
 
@@ -129,7 +129,7 @@ final class Streams: HostedService {
             throw ServiceFailure(.invalid, "only a task can \(call.verb) a stream")
         }
         let stream = streams[call.name] ?? Stream()
-        if streams.updateValue(stream, forKey: call.name) == nil {
+        if streams.updateValue(stream, forKey: call.name.exact) == nil {
             // The reader is the client that has submitted the task, and it calls before it submits.
             let patience = returned.contains(attempt.task.session) ? 0 : patienceEnd
             end(call.name, at: max(host.now + Limits.abandonedStreamDelay, patience))

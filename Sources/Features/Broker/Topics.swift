@@ -47,10 +47,10 @@ final class Topics: HostedService {
     let name = "topics"
     private(set) var bytes = 0
     private(set) var wakeUp = Microseconds.max
-    private var topics: [String: Topic] = [:]
+    private var topics: [ExactName: Topic] = [:]
     private var subscriptions: [Owner: [CallID: String]] = [:]
     /// The topics for which `decide` may have something to do.
-    private var active: Set<String> = []
+    private var active: Set<ExactName> = []
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         switch call.verb {
@@ -59,16 +59,16 @@ final class Topics: HostedService {
             guard let topic = topics[call.name] else { return host.finish(call, .int(0), recording: nil) }
             try host.checkSize(call.countedBytes)
             if !topic.waiting.isEmpty || !publish(call, topic, host) { topic.waiting.append(call) }
-            active.insert(call.name)
+            active.insert(call.name.exact)
         case "subscribe": try subscribe(call, host)
-        case "list": try host.list(call, names: topics.keys, describe: describe)
+        case "list": try host.list(call, names: topics.names, describe: describe)
         default: throw call.unknownVerb
         }
     }
 
     func changed(_ call: Call, _ host: ServiceHost) {
         guard let topic = topics[call.name] else { return }
-        active.insert(call.name)
+        active.insert(call.name.exact)
         guard call.verb == "subscribe" else { return topic.waiting.removeAll { !$0.isOpen } }
         if call.state == .cancelled { unsubscribe(call.id, from: call.name, host) }
     }
@@ -86,7 +86,7 @@ final class Topics: HostedService {
     func decide(_ host: ServiceHost) {
         wakeUp = .max
         if active.isEmpty { return }
-        for name in active.sorted() {
+        for name in active.sorted().map(\.text) {
             guard let topic = topics[name] else { continue }
             let needed = min(topic.subscribers.map(\.needs).min() ?? topic.end, topic.end)
             if needed > topic.first { host.record(Change("publish", name, [needed]), of: self) }
@@ -112,13 +112,13 @@ final class Topics: HostedService {
             subscriber.call = call
         }
         if call.sent == 0 { host.send(1, .int(0), values: [], to: call) }
-        active.insert(call.name)
+        active.insert(call.name.exact)
     }
 
     private func unsubscribe(_ id: CallID, from name: String, _ host: ServiceHost) {
         guard let topic = topics[name], topic.subscribers.contains(where: { $0.id == id }) else { return }
         host.record(Change("unsubscribe", name, id.numbers), of: self)
-        active.insert(name)
+        active.insert(name.exact)
         guard topic.subscribers.isEmpty else { return }
         for call in topic.waiting where call.isOpen { host.finish(call, .int(0), recording: nil) }
     }
@@ -200,7 +200,7 @@ final class Topics: HostedService {
     }
 
     func snapshot(_ write: (Change) -> Void) {
-        for (name, topic) in topics.sorted(by: { $0.key < $1.key }) {
+        for (name, topic) in topics.byName {
             for subscriber in topic.subscribers {
                 let numbers = subscriber.id.numbers + [subscriber.start, subscriber.holdsBack ? 1 : 0]
                 write(Change("subscribe", name, numbers + subscriber.owner.numbers))

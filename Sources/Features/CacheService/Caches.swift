@@ -47,7 +47,7 @@ final class Caches: HostedService {
 
     var bytes: Int { master.maps.count * Limits.cacheShards * Limits.serviceRowBytes / 4 }
 
-    private func map(named name: String) -> CacheMap? { master.maps.first { $0.name == name } }
+    private func map(named name: String) -> CacheMap? { master.maps.first { $0.name.exact == name.exact } }
 
     func call(_ call: Call, _ host: ServiceHost) throws(ServiceFailure) {
         switch call.verb {

@@ -127,7 +127,7 @@ struct ControlRequests<Cluster: ControlledCluster>: API.SimpleServiceProtocol {
     /// the name of another worker by accident.
     private func worker(_ text: String) async throws -> SessionID {
         let workers = try await cluster.nodes().filter { $0.kind == .worker }
-        let named = workers.filter { $0.name == text && !text.isEmpty }
+        let named = workers.filter { $0.name.exact == text.exact && !text.isEmpty }
         if named.count == 1 { return named[0].session }
         if named.count > 1 {
             let ids = named.map(\.session.description).joined(separator: ", ")

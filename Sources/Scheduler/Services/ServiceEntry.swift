@@ -10,14 +10,15 @@ import TaskModel
 package import Wire
 
 package struct ServiceEntry {
-    static let version: UInt8 = 1
+    static let latestVersion: UInt8 = 2
 
+    var version = Self.latestVersion
     var receipt: Receipt?
     package var service = ""
     package var change: Change?
 
     package func encode(into writer: inout ByteWriter) {
-        writer.uint8(Self.version)
+        writer.uint8(version)
         writer.uint8((receipt == nil ? 0 : 1) | (change == nil ? 0 : 2))
         if let receipt {
             writer.numbers([
@@ -44,8 +45,8 @@ package struct ServiceEntry {
 extension ServiceEntry {
     @_lifetime(reader: copy reader)
     package init(decoding reader: inout ByteReader) throws(WireError) {
-        let version = try reader.uint8("version of a service's entry")
-        guard version == Self.version else {
+        version = try reader.uint8("version of a service's entry")
+        guard (1...Self.latestVersion).contains(version) else {
             throw WireError("it has a service's entry of the version \(version); use a newer release")
         }
         let flags = try reader.uint8("flags")
@@ -63,6 +64,27 @@ extension ServiceEntry {
         for _ in 0..<(try reader.uint32("count of texts")) { read.texts.append(try reader.sizedText()) }
         read.values = try reader.encodedValues()
         change = read
+    }
+}
+
+/// In version 1, all spellings that Unicode calls equivalent were one name, and a change has that of its
+/// caller. Such changes only fit the state together, so they all get the spelling that came first.
+struct StoredSpellings {
+    /// The other services have stored one spelling, or name their rows by numbers.
+    private static let services = ["queues", "topics", "schedules", "counters", "events"]
+    private static let deadLetters = ".dead"
+
+    /// Its keys are of the type `String`, because that compares as version 1 did.
+    private var known: [[String]: String] = [:]
+
+    mutating func first(of name: String, in service: String) -> String {
+        guard Self.services.contains(service), !name.utf8.allSatisfy({ $0 < 0x80 }) else { return name }
+        if service == "queues", name.hasSuffix(Self.deadLetters) {
+            return first(of: String(name.dropLast(Self.deadLetters.count)), in: service) + Self.deadLetters
+        }
+        let spelling = known[[service, name]] ?? name
+        known[[service, name]] = spelling
+        return spelling
     }
 }
 

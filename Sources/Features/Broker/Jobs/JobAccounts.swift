@@ -13,7 +13,7 @@ struct JobAccounts {
     }
 
     /// By the paths of the functions.
-    private(set) var tallies: [String: Tally] = [:]
+    private(set) var tallies: [ExactName: Tally] = [:]
     private(set) var totals: [EnqueuedJob.State: Int] = [:]
     private(set) var bytes = 0
     /// Of the jobs that have ended. The second is for the failed ones among them, and for the definitions

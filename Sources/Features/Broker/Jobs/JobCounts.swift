@@ -22,8 +22,10 @@ extension Jobs {
         let others = compared.filter { $0.value.counts[.failed] ?? 0 == 0 }
         let listed = (failing + others).prefix(Limits.listedJobGroupsMax)
         let known = Set(
-            state.paused.isEmpty ? [] : listed.flatMap { JobFilter.names(of: $0.value.function, at: $0.key) })
-        try host.list(call, names: listed.map(\.key) + state.paused.subtracting(known)) { path in
+            state.paused.isEmpty
+                ? [] : listed.flatMap { JobFilter.names(of: $0.value.function, at: $0.key.text) })
+        let paths = listed.map(\.key) + state.paused.subtracting(known)
+        try host.list(call, names: paths.map(\.text)) { path in
             let tally = tallies[path]
             return describe(function: tally?.function ?? path, at: path, tally?.counts ?? [:])
         }
@@ -52,7 +54,7 @@ extension Jobs {
                 ($0.value.count, $0.value.example.number) > ($1.value.count, $1.value.example.number)
             }
             let functionRows = functions.prefix(limit).map {
-                describe(function: $0.value.name, at: $0.key, $0.value.counts)
+                describe(function: $0.value.name, at: $0.key.text, $0.value.counts)
             }
             let errorRows = errors.prefix(limit).map {
                 NeutralValue(pairs: [
@@ -88,7 +90,7 @@ private final class JobCount {
     }
 
     struct ErrorKey: Hashable {
-        let path: String
+        let path: ExactName
         let group: ErrorGroup
     }
 
@@ -96,7 +98,7 @@ private final class JobCount {
     /// The jobs that `run_now` would change, and those that `retry` would skip unless it is forced.
     private(set) var notDue = 0
     private(set) var notIdempotent = 0
-    private(set) var functions: [String: Function] = [:]
+    private(set) var functions: [ExactName: Function] = [:]
     /// Of the failed jobs. The example is the latest of them.
     private(set) var errors: [ErrorKey: (count: Int, example: EnqueuedJob)] = [:]
 
@@ -121,7 +123,7 @@ private final class JobCount {
             if state == .failed { functions[job.path]?.failed += 1 }
         }
         guard state == .failed else { return }
-        let key = ErrorKey(path: job.path, group: ErrorGroup(of: job.error, &budget))
+        let key = ErrorKey(path: job.path.exact, group: ErrorGroup(of: job.error, &budget))
         if errors.count < Limits.comparedJobGroupsMax || errors[key] != nil {
             errors[key, default: (0, job)].count += 1
         }

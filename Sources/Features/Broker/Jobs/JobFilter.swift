@@ -60,11 +60,11 @@ struct JobFilter {
     static let argumentNames = textNames + ["state", "since", "within_us", "as_of"]
 
     let state: EnqueuedJob.State?
-    let function: String?
-    private let key: String?
+    let function: ExactName?
+    private let key: ExactName?
     private let error: TextSearch?
     /// A whole id, a whole key, or a part of the error.
-    private let search: (whole: String, part: TextSearch)?
+    private let search: (whole: ExactName, part: TextSearch)?
     private let errorGroup: ErrorGroup?
     private let since: Microseconds
     /// Jobs that have changed later are left out, so that an action takes those that were counted for it.
@@ -73,10 +73,10 @@ struct JobFilter {
 
     init(_ arguments: Arguments, now: Microseconds) throws(ServiceFailure) {
         state = try arguments.choice("state", of: EnqueuedJob.State.self)
-        function = try arguments.text("function")
-        key = try arguments.text("key")
+        function = try arguments.text("function")?.exact
+        key = try arguments.text("key")?.exact
         error = try arguments.text("error").map(Self.searchInErrors)
-        search = try arguments.text("search").map { ($0, Self.searchInErrors(for: $0)) }
+        search = try arguments.text("search").map { ($0.exact, Self.searchInErrors(for: $0)) }
         let group = try arguments.text("error_group")
         errorGroup = group.flatMap { ErrorGroup(named: $0) }
         if group != nil, errorGroup == nil {
@@ -96,8 +96,9 @@ struct JobFilter {
     }
 
     /// A function has the name that its client has given it, and that name with and without its module.
-    static func names(of function: String, at path: String) -> [String] {
-        [path, function] + (path.lastIndex(of: ":").map { [String(path[$0...].dropFirst())] } ?? [])
+    static func names(of function: String, at path: String) -> [ExactName] {
+        let bare = path.lastIndex(of: ":").map { [String(path[$0...].dropFirst()).exact] } ?? []
+        return [path.exact, function.exact] + bare
     }
 
     /// When it has ended, or else when an attempt has failed or its delay or backoff was over.
@@ -110,9 +111,9 @@ struct JobFilter {
         budget.spend(ScanBudget.look)
         guard state == nil || job.state(at: now) == state,
             job.end?.time ?? job.enqueued >= since, asOf == .max || lastChange(of: job) <= asOf,
-            key == nil || key == job.key
+            key == nil || key == job.key.exact
         else { return false }
-        if let function, function != job.path {
+        if let function, function != job.path.exact {
             budget.spend(ScanBudget.look * 4 + job.path.utf8.count)
             guard Self.names(of: job.function, at: job.path).contains(function) else { return false }
         }
@@ -122,7 +123,7 @@ struct JobFilter {
             budget.spend(text.utf8.count)
             guard error.occurs(in: text) else { return false }
         }
-        if let search, search.whole != job.id, search.whole != job.key {
+        if let search, search.whole != job.id.exact, search.whole != job.key.exact {
             budget.spend(text.utf8.count)
             guard search.part.occurs(in: text) else { return false }
         }

@@ -1,4 +1,5 @@
 import Services
+import TaskModel
 
 /// The limits on how many jobs with one name have a task at once. A job takes a place before its task, and
 /// gives it up when that has ended. A name costs nothing while none of its jobs is due.
@@ -10,7 +11,7 @@ final class JobPlaces {
     }
 
     private let agenda: WaitingLine
-    private var limits: [String: Limit] = [:]
+    private var limits: [ExactName: Limit] = [:]
 
     /// - Parameter agenda: where a job goes that has waited for its place.
     init(agenda: WaitingLine) { self.agenda = agenda }

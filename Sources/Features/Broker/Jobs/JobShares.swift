@@ -1,4 +1,5 @@
 import Services
+import TaskModel
 
 /// Who takes the memory of a set of finished jobs.
 struct JobShares {
@@ -21,7 +22,7 @@ struct JobShares {
         }
     }
 
-    private var functions = Owners<String>()
+    private var functions = Owners<ExactName>()
     private var clients = Owners<Int64>()
     private var total = 0
     /// None of the jobs has ended later.
@@ -29,7 +30,7 @@ struct JobShares {
 
     /// - Parameter size: negative for a job that is taken out.
     mutating func add(_ size: Int, of job: EnqueuedJob) {
-        functions.add(size, to: job.path)
+        functions.add(size, to: job.path.exact)
         clients.add(size, to: job.client)
         total += size
         latestEnd = max(latestEnd, job.end?.time ?? 0)
@@ -38,6 +39,6 @@ struct JobShares {
     /// Whether another function or another client takes most of the memory. Two majorities overlap, so there
     /// is always a job that is not spared.
     func spares(_ job: EnqueuedJob) -> Bool {
-        functions.isOutweighed(job.path, of: total) || clients.isOutweighed(job.client, of: total)
+        functions.isOutweighed(job.path.exact, of: total) || clients.isOutweighed(job.client, of: total)
     }
 }

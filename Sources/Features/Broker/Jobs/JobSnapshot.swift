@@ -4,14 +4,14 @@ import Wire
 
 extension JobState {
     func snapshot(_ write: (JobChange) -> Void) {
-        for (name, definition) in definitions.sorted(by: { $0.key < $1.key }) {
+        for (name, definition) in definitions.byName {
             write(.define(name, definition.template))
         }
-        for (_, rate) in rates.sorted(by: { $0.key < $1.key }) {
+        for (_, rate) in rates.byName {
             write(.rate(rate.rule, starts: Array(rate.starts)))
         }
-        for name in paused.sorted() { write(.pause(name)) }
-        for (key, held) in heldKeys.sorted(by: { $0.key < $1.key }) {
+        for name in paused.sorted() { write(.pause(name.text)) }
+        for (key, held) in heldKeys.byName {
             write(.hold(key: key, job: held.job, until: held.time))
         }
         for job in index.entries().lazy.compactMap(\.job) {
@@ -42,7 +42,9 @@ extension EnqueuedJob {
             if step.isHandled { write(.event(job: row.id, .handle)) }
         }
         if let why = steps.mismatch { write(.event(job: id, .mismatch(why))) }
-        if steps.isSuspended || awaitsSteps { write(.event(job: id, .suspend(for: steps.awaited.sorted()))) }
+        if steps.isSuspended || awaitsSteps {
+            write(.event(job: id, .suspend(for: steps.awaited.sorted().map(\.text))))
+        }
         if awaitsSteps { write(.event(job: id, .awaitSteps(past))) }
     }
 

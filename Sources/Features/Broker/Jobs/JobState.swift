@@ -19,18 +19,18 @@ final class HeldKey: Waiting {
 }
 
 final class JobState {
-    private(set) var jobs: [String: EnqueuedJob] = [:]
+    private(set) var jobs: [ExactName: EnqueuedJob] = [:]
     private(set) var index = JobIndex()
     private(set) var accounts = JobAccounts()
     /// The unfinished jobs that have a key, and those that have a task.
-    private(set) var keys: [String: EnqueuedJob] = [:]
+    private(set) var keys: [ExactName: EnqueuedJob] = [:]
     private(set) var tasks: [TaskID: EnqueuedJob] = [:]
     /// Each is on the agenda until its time is over.
-    private(set) var heldKeys: [String: HeldKey] = [:]
-    private(set) var definitions: [String: JobDefinition] = [:]
-    private(set) var rates: [String: JobRate] = [:]
+    private(set) var heldKeys: [ExactName: HeldKey] = [:]
+    private(set) var definitions: [ExactName: JobDefinition] = [:]
+    private(set) var rates: [ExactName: JobRate] = [:]
     /// Names of functions; see `JobFilter.names`.
-    private(set) var paused: Set<String> = []
+    private(set) var paused: Set<ExactName> = []
     private(set) var lastNumber: Int64 = 0
     /// Of the definitions, the rates and the held keys.
     private var sharedBytes = 0
@@ -61,11 +61,11 @@ final class JobState {
         switch change {
         case .define(let name, let template):
             let definition = JobDefinition(name, template)
-            guard definitions.updateValue(definition, forKey: name) == nil else { return false }
+            guard definitions.updateValue(definition, forKey: name.exact) == nil else { return false }
             sharedBytes += template.bytes
             review(definition)
         case .undefine(let name):
-            guard let old = definitions.removeValue(forKey: name), old.users == 0 else { return false }
+            guard let old = definitions.removeValue(forKey: name.exact), old.users == 0 else { return false }
             sharedBytes -= old.template.bytes
             old.leaveLine()
         case .rate(let rule, let starts):
@@ -74,14 +74,14 @@ final class JobState {
             rate.restore(starts: starts)
             sharedBytes += rate.bytes
         case .unrate(let name):
-            guard let rate = rates.removeValue(forKey: name) else { return false }
+            guard let rate = rates.removeValue(forKey: name.exact) else { return false }
             sharedBytes -= rate.bytes
             rate.leaveLine()
         case .pause(let name):
-            paused.insert(name)
-            for definition in definitions.sorted(by: { $0.key < $1.key }) { review(definition.value) }
+            paused.insert(name.exact)
+            for definition in definitions.byName { review(definition.value) }
         case .resume(let name):
-            paused.remove(name)
+            paused.remove(name.exact)
             resumeParked()
         case .hold(let key, let job, let end):
             free(key)
@@ -101,7 +101,7 @@ final class JobState {
             defer { accounts.add(job) }
             return apply(event, to: job)
         case .expire(let id):
-            guard let job = jobs.removeValue(forKey: id), job.end != nil, dropSteps(of: job)
+            guard let job = jobs.removeValue(forKey: id.exact), job.end != nil, dropSteps(of: job)
             else { return false }
             accounts.remove(job)
             if let step = job.step {
@@ -159,14 +159,14 @@ final class JobState {
 
     private func setRate(_ rule: EnqueuedJob.RateRule) -> JobRate {
         let rate = rates[rule.name] ?? JobRate(rule.name)
-        if rates.updateValue(rate, forKey: rule.name) == nil { sharedBytes += rate.bytes }
+        if rates.updateValue(rate, forKey: rule.name.exact) == nil { sharedBytes += rate.bytes }
         (rate.count, rate.period) = (rule.count, rule.period)
         review(rate)
         return rate
     }
 
     private func free(_ key: String) {
-        guard let held = heldKeys.removeValue(forKey: key) else { return }
+        guard let held = heldKeys.removeValue(forKey: key.exact) else { return }
         sharedBytes -= held.bytes
         held.leaveLine()
     }
@@ -177,7 +177,7 @@ final class JobState {
         let definition = definitions[new.definition]
         guard new.definition.isEmpty || definition != nil && new.arguments != nil else { return false }
         let job = EnqueuedJob(new, definition: definition)
-        guard jobs.updateValue(job, forKey: job.id) == nil else { return false }
+        guard jobs.updateValue(job, forKey: job.id.exact) == nil else { return false }
         lastNumber = max(lastNumber, job.number)
         index.append(job)
         if definition != nil { enter(job, rate: new.rules.rate.name.isEmpty ? nil : setRate(new.rules.rate)) }
@@ -372,7 +372,8 @@ final class JobState {
         guard new.definition.isEmpty || definition != nil && new.arguments != nil else { return false }
         let row = EnqueuedJob(new, definition: definition)
         row.step = StepOfJob(request, of: job)
-        guard jobs.updateValue(row, forKey: row.id) == nil, job.openSteps().insert(row, named: request.name)
+        guard jobs.updateValue(row, forKey: row.id.exact) == nil,
+            job.openSteps().insert(row, named: request.name)
         else { return false }
         lastNumber = max(lastNumber, row.number)
         if definition != nil || request.isSleep { enter(row, rate: nil) }
@@ -386,7 +387,7 @@ final class JobState {
             job.steps = JobSteps(round: round, areOutdated: areOutdated)
         case .suspend(let names):
             job.openSteps().isSuspended = true
-            job.openSteps().awaited = Set(names)
+            job.openSteps().awaited = Set(names.map(\.exact))
         case .mismatch(let why): job.openSteps().mismatch = why
         case .handle: if let step = job.step { step.isHandled = true }
         case .awaitSteps(let past):
@@ -410,7 +411,7 @@ final class JobState {
         guard let steps = job.steps else { return }
         steps.unfinished -= 1
         steps.hasAdvanced = true
-        guard steps.awaited.contains(step.request.name) else { return }
+        guard steps.awaited.contains(step.request.name.exact) else { return }
         guard job.run == nil else { return steps.awaited = [] }
         accounts.remove(job)
         places.keepPlace(of: job) { set(job, toWait: .notAtAll, until: time) }

@@ -41,14 +41,14 @@ final class Dispatcher {
     }
 
     private let state: QueueState
-    private var progress: [String: Progress] = [:]
-    private var consumers: [String: Consumers] = [:]
+    private var progress: [ExactName: Progress] = [:]
+    private var consumers: [ExactName: Consumers] = [:]
     /// Until when the jobs of these queues get no messages.
-    private var pauses: [String: Microseconds] = [:]
+    private var pauses: [ExactName: Microseconds] = [:]
 
     init(_ state: QueueState) { self.state = state }
 
-    var names: [String] { Array(consumers.keys) }
+    var names: [String] { consumers.names }
     var wakeUp: Microseconds {
         pauses.isEmpty ? state.nextDue : min(state.nextDue, pauses.values.min() ?? .max)
     }
@@ -79,8 +79,8 @@ final class Dispatcher {
         }
         if state.changed.isEmpty { return }
         for name in state.changed.sorted() {
-            feedConsumers(of: name, for: service, host)
-            feedJob(of: name, for: service, host)
+            feedConsumers(of: name.text, for: service, host)
+            feedJob(of: name.text, for: service, host)
             state.changed.remove(name)
         }
     }
@@ -146,7 +146,7 @@ final class Dispatcher {
         guard call.credit > 0, !call.isListed else { return }
         call.isListed = true
         all.withCredit.append(call)
-        state.changed.insert(call.name)
+        state.changed.insert(call.name.exact)
     }
 
     func ownerLeft(_ owner: Owner, for service: Queues, _ host: ServiceHost) {

@@ -5,7 +5,7 @@ import Wire
 extension QueueState {
     func snapshot(_ write: (Change) -> Void) {
         if lastID > 0 { write(Change("last", "", [lastID])) }
-        for (name, queue) in queues.sorted(by: { $0.key < $1.key }) {
+        for (name, queue) in queues.byName {
             if queue.settings != Queue.Settings() { write(queue.settings.change(of: name)) }
             if queue.isPaused { write(Change("pause", name)) }
             writeMessages(of: queue, name, write)

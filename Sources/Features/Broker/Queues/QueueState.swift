@@ -96,7 +96,7 @@ final class Queue {
 }
 
 final class QueueState {
-    private(set) var queues: [String: Queue] = [:]
+    private(set) var queues: [ExactName: Queue] = [:]
     private(set) var holdings: [CallID: Holding] = [:]
     private(set) var streams: [Owner: Set<CallID>] = [:]
     /// For each job, also if it has no messages.
@@ -107,8 +107,8 @@ final class QueueState {
 
     private var isLeader = false
     /// At the leader: the queues that have changed, and those with delayed messages.
-    var changed: Set<String> = []
-    var delaying: Set<String> = []
+    var changed: Set<ExactName> = []
+    var delaying: Set<ExactName> = []
     var nextDue = Microseconds.max
 
     var bytes: Int { messageBytes + jobs.bytes + queues.count * Limits.serviceRowBytes }
@@ -117,7 +117,7 @@ final class QueueState {
         isLeader = true
         for (name, queue) in queues {
             for (id, message) in queue.messages where message.holding == nil {
-                rank(id, message, queue, name)
+                rank(id, message, queue, name.text)
             }
             changed.insert(name)
         }
@@ -177,7 +177,7 @@ final class QueueState {
     }
 
     private func settle(_ name: String, _ queue: Queue) {
-        if isLeader { changed.insert(name) }
+        if isLeader { changed.insert(name.exact) }
         guard queue.messages.isEmpty, queue.job == nil, !queue.isPaused else { return }
         if queue.settings == Queue.Settings() { queues[name] = nil }
     }
@@ -220,7 +220,7 @@ final class QueueState {
             return queue.ready.insert(Queue.Rank(key: -Int64(message.priority), id: id))
         }
         queue.delayed.insert(Queue.Rank(key: message.due, id: id))
-        delaying.insert(name)
+        delaying.insert(name.exact)
         nextDue = min(nextDue, message.due)
     }
 

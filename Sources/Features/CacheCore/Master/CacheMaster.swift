@@ -72,7 +72,7 @@ package struct CacheMaster: Sendable {
     package mutating func absorb(_ event: MasterEvent, now: Instant) {
         switch event {
         case .mapStored(let map):
-            guard let index = maps.firstIndex(where: { $0.name == map.name }) else {
+            guard let index = maps.firstIndex(where: { $0.name.exact == map.name.exact }) else {
                 maps.append(map)
                 return noteChange()
             }
@@ -80,8 +80,8 @@ package struct CacheMaster: Sendable {
             maps[index] = map
             noteChange()
         case .cacheDropped(let name):
-            for map in maps where map.name == name { pastFigures[map.id] = nil }
-            maps.removeAll { $0.name == name }
+            for map in maps where map.name.exact == name.exact { pastFigures[map.id] = nil }
+            maps.removeAll { $0.name.exact == name.exact }
             noteChange()
         case .leadTaken:
             let named = Set(maps.flatMap(\.shards).flatMap { $0.members + $0.learners })

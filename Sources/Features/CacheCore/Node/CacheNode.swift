@@ -99,7 +99,9 @@ package struct CacheNode {
             ?? .origin
     }
 
-    package func id(ofCache name: String) -> CacheID? { caches.first { $0.map.name == name }?.map.id }
+    package func id(ofCache name: String) -> CacheID? {
+        caches.first { $0.map.name.exact == name.exact }?.map.id
+    }
 
     func place(of cache: CacheID) -> Int? { caches.firstIndex { $0.map.id == cache } }
 

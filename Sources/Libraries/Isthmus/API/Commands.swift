@@ -1,4 +1,5 @@
 public import FoundationEssentials
+import TaskModel
 package import Wire
 
 extension TaskFunction {
@@ -49,6 +50,10 @@ struct CommandSettings: Hashable, Sendable {
     let folder: String?
     let check: Bool
 
+    var texts: [ExactName?] {
+        (words + [folder] + environment.sorted { $0.key < $1.key }.map(\.value)).map { $0?.exact }
+    }
+
     /// That of the program, without its folder.
     var name: String { words.first?.split(separator: "/").last.map(String.init) ?? "" }
 
@@ -75,8 +80,14 @@ public struct CommandResult: Codable, Hashable, Sendable {
     /// The last MiB that it wrote to standard error.
     public let standardError: Data
 
-    /// The standard output, read as UTF-8.
-    public var text: String { String(decoding: standardOutput, as: UTF8.self) }
+    /// The standard output as text. Throws `DecodingError` unless it is in UTF-8.
+    public var text: String {
+        get throws {
+            if let text = String(validating: standardOutput, as: UTF8.self) { return text }
+            let words = "the output is not in UTF-8; decode standardOutput with the program's encoding"
+            throw DecodingError.dataCorrupted(DecodingError.Context(codingPath: [], debugDescription: words))
+        }
+    }
 
     /// The names of Python's `subprocess`.
     private enum CodingKeys: String, CodingKey {

@@ -8,6 +8,18 @@ public struct TaskFunction: Hashable, Sendable {
         case source(text: String, name: String)
         case swift(String)
         indirect case command(CommandSettings)
+
+        /// Equal functions share one definition, so their texts have to have the same bytes.
+        static func == (left: Form, right: Form) -> Bool {
+            switch (left, right) {
+            case (.importPath(let one), .importPath(let other)), (.swift(let one), .swift(let other)):
+                one.exact == other.exact
+            case (.source(let one, let name), .source(let other, let otherName)):
+                name.exact == otherName.exact && one.exact == other.exact
+            case (.command(let one), .command(let other)): one == other && one.texts == other.texts
+            default: false
+            }
+        }
     }
 
     let form: Form

@@ -1,6 +1,7 @@
 import ExecutorRuntime
 import FoundationEssentials
 import Posix
+import TaskModel
 import Wire
 
 extension TaskRegistry {
@@ -19,7 +20,7 @@ extension TaskRegistry {
         }
     }
 
-    private var names: String { functions.keys.sorted().joined(separator: ", ") }
+    private var names: String { functions.names.sorted().joined(separator: ", ") }
 
     private func describe(avoiding types: Set<String>) -> Int32 {
         let encoder = JSONEncoder()

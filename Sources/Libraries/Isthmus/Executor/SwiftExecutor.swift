@@ -116,7 +116,7 @@ final class SwiftExecutor: Sendable {
         channel.onStop { [self] attempt, _ in cancel(attempt) }
         channel.ready([
             Field("kind", .string("swift")), Field("executable", .string(executable)),
-            Field("functions", .string(registry.functions.keys.sorted().joined(separator: "\n"))),
+            Field("functions", .string(registry.functions.names.sorted().joined(separator: "\n"))),
         ])
         MetricReporter.shared.open(for: self, isPreferred: true, channel.report(metrics:))
         defer { MetricReporter.shared.close(for: self) }
@@ -220,7 +220,7 @@ final class SwiftExecutor: Sendable {
         let key = FunctionKey(session: session, function: attempt.assignment.function)
         let definition = known.definitions[key]
         guard let definition, let function = registry.functions[definition.name] else {
-            let offered = registry.functions.keys.sorted().joined(separator: ", ")
+            let offered = registry.functions.names.sorted().joined(separator: ", ")
             return .failed(
                 Self.failure(
                     "FunctionNotFound", .functionNotLoadable,
@@ -249,7 +249,9 @@ final class SwiftExecutor: Sendable {
                 arguments: arguments,
                 actor: known.actor,
                 cached: definition.caching.map {
-                    CachedCall(function, $0, initializer: known.initializers[session] ?? .null)
+                    CachedCall(
+                        function, $0, initializer: known.initializers[session] ?? .null,
+                        headers: decoder.envelope?.keyedHeaders ?? [])
                 },
                 checksBuild: definition.checksBuild,
                 arrival: decoder.envelope?.arrival(

@@ -1,6 +1,7 @@
 import Glibc
 import Posix
 import Synchronization
+import TaskModel
 import Wire
 
 /// The Swift functions that an executable offers to a cluster.
@@ -42,8 +43,8 @@ public struct TaskRegistry: Sendable {
         }
     }
 
-    private(set) var functions: [String: Function] = [:]
-    private(set) var actors: [String: RegisteredActor] = [:]
+    private(set) var functions: [ExactName: Function] = [:]
+    private(set) var actors: [ExactName: RegisteredActor] = [:]
 
     /// An empty registry.
     public init() {}

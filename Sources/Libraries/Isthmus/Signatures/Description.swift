@@ -1,5 +1,7 @@
 // What `--isthmus-signatures` prints as JSON. See docs/internals/swift-signatures.md.
 
+import TaskModel
+
 /// The form of a type's values.
 struct Shape: Encodable {
     enum Kind: String, Encodable {
@@ -63,7 +65,7 @@ struct RegistryDescription: Encodable {
                     Member(name: signature.parameters?[$0.offset], type: finder.shape(of: $0.element))
                 }, result: finder.shape(of: signature.result))
         }
-        functions = registry.functions.sorted { $0.key < $1.key }.map { name, registered in
+        functions = registry.functions.byName.map { name, registered in
             var function = described(name, registered.signature)
             function.methods = registry.actors[name]?.methods.sorted { $0.key < $1.key }.map(described)
             return function

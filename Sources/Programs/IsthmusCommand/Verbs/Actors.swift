@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import Inspection
 internal import LocalCluster
+internal import TaskModel
 
 /// `isthmus actors`
 struct Actors: AsyncParsableCommand {
@@ -22,7 +23,7 @@ struct Actors: AsyncParsableCommand {
 
     private func list() async throws {
         let actors = try await cluster.list("actors", nil).map(ActorRow.init)
-            .filter { name == nil || $0.name == name || $0.row.text("id") == name }
+            .filter { name == nil || $0.name?.exact == name?.exact || $0.row.text("id") == name }
         if json { return try JSONOutput.show(["actors": actors.map(\.json)]) }
         var table = Table([
             .text("ACTOR"), .text("NAME"), .text("TYPE"), .text("LANGUAGE"), .text("STATE"), .text("WORKER"),

@@ -8,9 +8,10 @@ extension ExpectedOffer {
     package static func label(ofEngine name: String) -> String { "engine=\(name)" }
 
     fileprivate func fits(_ request: PlacementRequest) -> Bool {
-        request.resources.allSatisfy { $1 <= resources[$0] ?? 0 }
-            && request.affinity.allSatisfy(labels.contains)
-            && !request.avoids.contains(where: labels.contains)
+        func has(_ label: String) -> Bool { labels.contains { $0.exact == label.exact } }
+        return request.resources.allSatisfy { $1 <= resources[$0] ?? 0 }
+            && request.affinity.allSatisfy(has)
+            && !request.avoids.contains(where: has)
     }
 }
 

@@ -285,7 +285,7 @@ final class Placements: Part {
         }
         let ordinary = about.backend.isEmpty ? [] : requirements
         if !about.backend.isEmpty { requirements = requirements.compactMap { $0.on(about.backend) } }
-        requirements += WorkerPeer.names(hello.fields["swift"]?.string).map { .swift(function: $0) }
+        requirements += WorkerPeer.names(hello.fields["swift"]?.string).map { .swift(function: $0.exact) }
         if hello.fields["commands"]?.flag == true { requirements.append(.command) }
         return (try numbers(of: requirements), try numbers(of: ordinary))
     }

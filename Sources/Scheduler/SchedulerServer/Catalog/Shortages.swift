@@ -99,7 +99,7 @@ final class Shortages: Part {
             return "\(have); \(remedy(forBackend: name))"
         case .driver(let name, let python): return placements.drivers.remedy(name, python: python)
         case .swift(let function):
-            return "\(registered(near: function)); check the name, or start a worker with "
+            return "\(registered(near: function.text)); check the name, or start a worker with "
                 + "`isthmus worker --swift EXECUTABLE` whose TaskRegistry contains it"
         case .command:
             return "start a worker with Python, or with `isthmus worker --commands`"
@@ -124,7 +124,7 @@ final class Shortages: Part {
             worker.about.backend == name && (python == nil || worker.about.python == python)
         case .driver(let name, let python):
             worker.about.drives == name && (python == nil || worker.about.python == python)
-        case .swift(let function): worker.swiftFunctions.contains(function)
+        case .swift(let function): worker.swiftFunctions.contains { $0.exact == function }
         case .command: worker.runsCommands
         case .refined: false
         }
@@ -144,11 +144,11 @@ final class Shortages: Part {
             missing.append("the most that one has is \(requirements.amount(most, kind))\(hint ?? "")")
         }
         for label in demand.labels.map({ requirements.labels[Int($0)] })
-        where !workers.contains(where: { WorkerPeer.names($0.labels).contains(label) }) {
+        where !workers.contains(where: { WorkerPeer.names($0.labels).map(\.exact).contains(label.exact) }) {
             missing.append("none has the label \(label)")
         }
         for label in demand.avoids.map({ requirements.labels[Int($0)] })
-        where workers.allSatisfy({ WorkerPeer.names($0.labels).contains(label) }) {
+        where workers.allSatisfy({ WorkerPeer.names($0.labels).map(\.exact).contains(label.exact) }) {
             missing.append("all have the label \(label)")
         }
         return missing

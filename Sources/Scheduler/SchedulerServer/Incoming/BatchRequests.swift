@@ -39,7 +39,7 @@ final class BatchRequests: Part {
         members.sort { ($0.about.connectedAt, $0.handle.index) < ($1.about.connectedAt, $1.handle.index) }
         let ofJobs = peers.jobTasks(named: request.verb == .list ? nil : request.name)
         // They are counted with the first session of their batch. If that has gone, their own stands for it.
-        var counts = Dictionary(ofJobs.map { ($0.batch, $0.sequences.count) }, uniquingKeysWith: +)
+        var counts = Dictionary(ofJobs.map { ($0.batch.exact, $0.sequences.count) }, uniquingKeysWith: +)
         var sessions: [NeutralValue] = []
         var dropped = droppedSessions(for: request, isKept: !members.isEmpty || !ofJobs.isEmpty)[...]
         // The tasks of these sessions keep their places in the list, so they are not missing from it.
@@ -50,12 +50,12 @@ final class BatchRequests: Part {
                 sessions.append(describe(dropped.removeFirst()))
             }
             let name = member.batch?.name ?? ""
-            let count = counts.removeValue(forKey: name) ?? 0
+            let count = counts.removeValue(forKey: name.exact) ?? 0
             sessions.append(describe(member, as: name, jobTasks: count, withTasks: request.verb == .describe))
         }
         sessions += dropped.map { describe($0) }
         for (name, owner, _) in ofJobs {
-            guard let count = counts.removeValue(forKey: name) else { continue }
+            guard let count = counts.removeValue(forKey: name.exact) else { continue }
             sessions.append(describe(owner, as: name, jobTasks: count, withTasks: request.verb == .describe))
         }
         var answer: [(String, NeutralValue)] = [("sessions", .array(sessions))]
@@ -122,7 +122,7 @@ final class BatchRequests: Part {
     private func describe(_ client: ClientPeer, as name: String, jobTasks: Int, withTasks: Bool)
         -> NeutralValue
     {
-        let isMember = client.batch?.name == name
+        let isMember = client.batch?.name.exact == name.exact
         let kept = (isMember ? core.tasks(of: client.handle) : []).filter {
             !core.isReleased($0) && !tasks[$0].result.contains(.attached)
         }

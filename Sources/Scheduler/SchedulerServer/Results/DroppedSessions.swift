@@ -24,10 +24,10 @@ final class DroppedSessions {
     /// The sessions of a batch, for a reader. Like a fetched result, each stays for `retention` afterwards.
     func report(of batch: String, now: Instant, retention: Interval) -> [Session] {
         sessions.removeAll { session in session.reportedAt.map { $0 + retention <= now } ?? false }
-        let places = sessions.indices.filter { sessions[$0].batch == batch }
+        let places = sessions.indices.filter { sessions[$0].batch.exact == batch.exact }
         for place in places where sessions[place].reportedAt == nil { sessions[place].reportedAt = now }
         return places.map { sessions[$0] }
     }
 
-    func forget(_ batch: String) { sessions.removeAll { $0.batch == batch } }
+    func forget(_ batch: String) { sessions.removeAll { $0.batch.exact == batch.exact } }
 }

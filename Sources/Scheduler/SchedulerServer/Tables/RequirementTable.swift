@@ -9,7 +9,7 @@ enum Requirement: Hashable, Sendable {
     case pickle(python: String)
     /// Everything is in neutral form, so any version of Python will do.
     case anyPython
-    case swift(function: String)
+    case swift(function: ExactName)
     /// The worker must run programs.
     case command
     /// A backend, and the version of Python whose pickles it must read, if any.
@@ -87,7 +87,7 @@ final class RequirementTable {
 
     /// Like `id(of:)`, for a client's definition of a Swift function, which has it until `release`.
     func retain(swift name: String) -> RequirementID? {
-        let requirement = Requirement.swift(function: name)
+        let requirement = Requirement.swift(function: name.exact)
         if let number = numbers[requirement] {
             if let count = unoffered[RequirementID(number)] { unoffered[RequirementID(number)] = count + 1 }
             return RequirementID(number)
@@ -158,7 +158,7 @@ final class RequirementTable {
 /// Numbers for a limited number of names. Those of removed names are used again.
 private struct NameTable {
     private(set) var names: [String] = []
-    private var numbers: [String: Int] = [:]
+    private var numbers: [ExactName: Int] = [:]
     private var free: [Int] = []
     private let capacity: Int
 

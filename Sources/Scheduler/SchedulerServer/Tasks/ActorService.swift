@@ -31,7 +31,7 @@ final class ActorService: HostedService {
     let name = "actors"
     /// The hosts whose tasks exist, also if they have ended.
     private(set) var entries: [TaskID: Entry] = [:]
-    private(set) var named: [String: [TaskID]] = [:]
+    private(set) var named: [ExactName: [TaskID]] = [:]
     private(set) var ended = BoundedTable<TaskID, FirstCause>(capacity: Limits.endedActorsKept)
     /// The living actors that the next call names, and whether that call comes from a running attempt.
     var concerned: [(id: TaskID, row: NeutralValue, worker: SessionID?)] = []

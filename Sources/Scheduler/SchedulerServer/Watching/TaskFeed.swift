@@ -91,7 +91,7 @@ final class TaskFeed {
     }
 
     private var news = TaskNews(functions: [("(other)", 0)])
-    private var numbers: [String: Int] = [:]
+    private var numbers: [ExactName: Int] = [:]
     private var free: [Int] = []
     /// Most tasks are like the one before.
     private var last = (name: "", function: Int?.none)
@@ -214,7 +214,7 @@ final class TaskFeed {
     }
 
     private func number(of name: String) -> Int {
-        if let function = last.function, name == last.name { return function }
+        if let function = last.function, name.exact == last.name.exact { return function }
         let stem = functionName(ofTask: name)
         if numbers[stem] == nil, numbers.count < Limits.fedFunctionsMax {
             let function = free.popLast() ?? news.functions.count

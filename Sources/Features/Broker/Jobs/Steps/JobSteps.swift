@@ -52,7 +52,7 @@ final class StepOfJob {
 final class JobSteps {
     /// How often the job has begun anew.
     let round: Int64
-    private(set) var byName: [String: EnqueuedJob] = [:]
+    private(set) var byName: [ExactName: EnqueuedJob] = [:]
     private(set) var index = JobIndex()
     var unfinished = 0
     var bytes = 0
@@ -62,15 +62,15 @@ final class JobSteps {
     /// Whether the running attempt has given up its process. Its outcome then means nothing.
     var isSuspended = false
     /// The steps for which it has done so. The end of one of them empties this.
-    var awaited: Set<String> = []
+    var awaited: Set<ExactName> = []
     /// Why the running attempt fails, whatever its outcome is.
     var mismatch: String?
 
     // The rest exists only at the leader.
 
     /// The calls that wait for the end of each step, and the beginnings of large arguments, by its name.
-    var calls: [String: [Call]] = [:]
-    var pieces: [String: [UInt8]] = [:]
+    var calls: [ExactName: [Call]] = [:]
+    var pieces: [ExactName: [UInt8]] = [:]
     /// Whether a step was added or has ended since the job was last lost.
     var hasAdvanced = false
     /// The latest task that this leader has given the job since it has steps. It sees all calls of that task.
@@ -85,7 +85,7 @@ final class JobSteps {
     var all: [EnqueuedJob] { index.entries().compactMap(\.job) }
 
     func insert(_ step: EnqueuedJob, named name: String) -> Bool {
-        guard byName.updateValue(step, forKey: name) == nil else { return false }
+        guard byName.updateValue(step, forKey: name.exact) == nil else { return false }
         index.append(step)
         unfinished += 1
         hasAdvanced = true

@@ -92,7 +92,7 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
 
     /// A cached function does not notice when an entry changes. `getOrCompute` only saves it work.
     private func reportRead() {
-        if !name.hasPrefix("isthmus.") { CachedCall.computing?.warn(ofRead: "reads the cache \"\(name)\"") }
+        if !name.hasPrefix("isthmus.") { CachedCall.computing?.note(unseen: "reads the cache \"\(name)\"") }
     }
 
     private func lookUp(_ key: String) async throws -> Value? {
@@ -109,6 +109,13 @@ public struct ClusterCache<Value: Codable & Sendable>: Sendable {
         reportRead()
         var values: [String: Value] = [:]
         for item in try await ask(.get, keys.map { Item(try coding.key($0)) }).flatMap(\.items) {
+            if let known = values.index(forKey: item.key.text), values[known].key.exact != item.key.text.exact
+            {
+                throw ServiceError(
+                    .invalid,
+                    "the cache has two Unicode spellings of the key \(item.key.text), which one dictionary "
+                        + "cannot hold: get them one by one")
+            }
             values[item.key.text] = try item.value.map { try coding.value($0, of: item.key.text) }
         }
         return values

@@ -12,7 +12,7 @@ final class SendWindows: Sendable {
         var isFull: Bool { calls >= Limits.unconfirmedCallsMax || bytes >= Limits.unconfirmedBytesMax }
     }
 
-    private let uses = ClientMutex<[String: Use]>([:])
+    private let uses = ClientMutex<[ExactName: Use]>([:])
 
     /// Counts a call. Suspends first while the window is full.
     nonisolated(nonsending) func enter(_ key: String, bytes: Int, _ session: ClientSession) async throws {

@@ -76,7 +76,7 @@ final class StreamLanes: Sendable {
         let finished = Promise<Void>()
     }
 
-    private let state = ClientMutex((inboxes: [String: Inbox](), isClosed: false))
+    private let state = ClientMutex((inboxes: [ExactName: Inbox](), isClosed: false))
 
     var isClosed: Bool { state.withLock { $0.isClosed } }
 
@@ -128,7 +128,7 @@ final class StreamLanes: Sendable {
     /// Removes the inbox if it is empty.
     func retire(_ key: String) -> Bool {
         state.withLock {
-            $0.inboxes[key]?.requests.isEmpty == true && $0.inboxes.removeValue(forKey: key) != nil
+            $0.inboxes[key]?.requests.isEmpty == true && $0.inboxes.removeValue(forKey: key.exact) != nil
         }
     }
 

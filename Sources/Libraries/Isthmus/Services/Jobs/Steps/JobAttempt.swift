@@ -62,7 +62,7 @@ final class JobAttempt: Sendable {
     private struct State {
         var count = 0
         /// The steps whose outcomes the job has not read, by their names, with the order of their start.
-        var unread: [String: (number: Int, step: AskedStep)] = [:]
+        var unread: [ExactName: (number: Int, step: AskedStep)] = [:]
         var awaited: [String] = []
         /// The steps whose errors the job has read since it last started one.
         var handled: [String] = []
@@ -174,7 +174,7 @@ final class JobAttempt: Sendable {
         if let why = reply.value["refused"]?.string { throw ServiceError(.stepMismatch, why) }
         let ending = reply.value["state"]?.string
         state.withLock { state in
-            let isFirst = state.unread.removeValue(forKey: step.name) != nil
+            let isFirst = state.unread.removeValue(forKey: step.name.exact) != nil
             if isFirst, ending != "succeeded" { state.handled.append(step.name) }
         }
         if ending == "succeeded", Value.self == NoValue.self, let nothing = NoValue() as? Value {
