@@ -86,7 +86,6 @@ package struct Assembly {
         let own: [ServiceGroupConfiguration.ServiceConfiguration] =
             workerService.map { [.init(service: $0, successTerminationBehavior: .ignore)] } ?? []
         let slots = workerConfiguration.slots * (scaledMax ?? 1)
-        let stateFolder = parts.journalFolder
         defer { if isEmbedded { removeDirectory(directory) } }
         func beforeStop() {
             ProcessStop.announce()
@@ -95,7 +94,7 @@ package struct Assembly {
         // The services are stopped in reverse order, so the control API still works while the worker drains.
         try await runner(of: process, isEmbedded: isEmbedded).run(
             process.services + own + backendServices, beforeStop: beforeStop
-        ) {
+        ) { [stateFolder = parts.journalFolder] in
             var line = try await process.readyLine(slots: slots)
             line.state = stateFolder
             // The worker of a standby joins only after a takeover. An embedding client needs a leader.

@@ -58,6 +58,12 @@ package struct StoredValue: @unchecked Sendable {
         return ObjectLayout(codec: codec, isMainInline: inline != nil, sizes: sizes)
     }
 
+    /// Tells whether a value that was computed again is the same. It reads all bytes.
+    package var digest: UInt64 {
+        let start = inline?.withSpan { checksum($0, seed: 0) } ?? 0
+        return attachments.reduce(start) { sum, part in part.message.withBytes { checksum($0, seed: sum) } }
+    }
+
     package func reference(as id: ObjectID) -> StoredReference {
         StoredReference(SizedObject(id, bytes: byteCount), codec: codec, attachments: attachments.count)
     }

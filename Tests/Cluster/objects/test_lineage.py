@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import concurrent.futures
+import dataclasses
+import os
 import random
 import signal
 import subprocess
@@ -164,20 +166,30 @@ def test_a_copy_is_replaced_and_a_loss_is_named(cluster: Cluster, client: isthmu
 
 
 @pytest.mark.timing
-def test_a_recomputed_value_of_another_size_is_logged(cluster, client, tmp_path, caplog):
+def test_a_value_that_was_read_or_used_does_not_change(cluster, client, tmp_path):
+    @dataclasses.dataclass
+    class Row:
+        number: int
+        text: str
+
+    def table():
+        return [Row(number, str(number) * 1_000) for number in range(1_000)], {"ones": np.ones(1 << 20)}
+
     source = tmp_path / "source"
     source.write_bytes(bytes(2 << 20))
-    same, changed = client.submit(bytes, 2 << 20), client.submit(Path.read_bytes, source)
-    concurrent.futures.wait([same, changed])
-    source.write_bytes(bytes(3 << 20))
-    cluster.kill("first")
-    eventually(lambda: "worker lost" in cluster.log("scheduler"), "the worker is lost")
-    start_workers(cluster, "second")
-    assert client.submit(len, same).result(60) == 2 << 20
-    assert "has another size" not in cluster.log("scheduler")
-    assert client.submit(len, changed).result(60) == 3 << 20
-    eventually(lambda: "has another size" in cluster.log("scheduler"), "the scheduler warns")
-    eventually(lambda: f"task {changed.task_id} of " in caplog.text, "the client warns")
+    read, used, unseen = (client.submit(os.urandom, 2 << 20) for _ in range(3))
+    shrunk, same = client.submit(Path.read_bytes, source), client.submit(table)
+    assert len(read.result(60)) == 2 << 20
+    assert client.gather([client.submit(len, value) for value in (used, shrunk, same)]) == [2 << 20] * 2 + [2]
+    concurrent.futures.wait([unseen])
+    source.write_bytes(b"small")
+    replace(cluster)
+    for future in (client.submit(len, read), used, shrunk):
+        with pytest.raises(isthmus.ValueLost, match="differs from the value that was already read or used"):
+            future.result(60)
+    assert same.result(60)[0] == table()[0]
+    assert len(unseen.result(60)) == 2 << 20
+    eventually(lambda: stores(client)["second"].objects == 2, "the refused values are freed")
 
 
 @pytest.mark.timing

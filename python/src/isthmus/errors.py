@@ -223,7 +223,7 @@ class ExecutorCrashed(TaskLost):
 
 
 class ValueLost(TaskLost):
-    """A large value was lost with the workers that held it, and cannot be computed again.
+    """A large value was lost with the workers that held it, and cannot be computed again as it was.
 
     It is raised by the tasks that need the value, and by `result` of the value's own future. The message
     names the task that made it. The option `replicas` keeps further copies.

@@ -74,6 +74,7 @@ extension ByteReader {
         switch form {
         case .nothing, .attached:
             guard count == 0 else { throw WireError("payload form \(rawForm) with \(count) inline bytes") }
+        case .stored where count == StoredReference.bytesWithDigest: break
         case .reference, .stored:
             guard count == ObjectReference.bytes else { throw WireError("reference of \(count) bytes") }
         case .inline:

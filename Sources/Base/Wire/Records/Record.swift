@@ -85,6 +85,8 @@ package struct Record: Hashable, Sendable, BitwiseCopyable {
     package static let needsObjects: UInt8 = 8
     /// Flag of `assign`: the outcome has to contain the value, however large it is.
     package static let needsWholeValue: UInt8 = 16
+    /// Flag of `assign` to a worker with a store: if the value becomes an object, the outcome has its digest.
+    package static let needsDigest: UInt8 = 32
     /// Flag of `assign` to an engine: if it refuses the attempt, the task does not run on another backend.
     package static let stays: UInt8 = 32
     /// Flag of `assign` to an engine: it must not refuse the attempt once that has started.

@@ -3,11 +3,14 @@ package import TaskModel
 /// A payload that stays in object stores.
 package struct StoredReference: Hashable, Sendable, BitwiseCopyable {
     package static let bytes = 32
+    static let bytesWithDigest = 40
 
     package let object: SizedObject
     package let codec: Codec
     /// How many attachments the payload has when it is sent as bytes.
     package let attachments: Int
+    /// Of the content, if the value may have to be computed again.
+    package var digest: UInt64?
 
     package init(_ object: SizedObject, codec: Codec, attachments: Int) {
         self.object = object
@@ -22,6 +25,7 @@ package struct StoredReference: Hashable, Sendable, BitwiseCopyable {
         attachments = try reader.count(upTo: Limits.attachmentsPerRecordMax, "attachments of an object")
         object = SizedObject(id, bytes: try reader.objectSize())
         codec = payload.codec
+        if payload.inlineCount == Self.bytesWithDigest { digest = try reader.uint64("digest") }
     }
 }
 
@@ -180,9 +184,11 @@ extension ByteWriter {
 
     /// Writes a payload of the form `stored`.
     package mutating func stored(_ reference: StoredReference) {
-        payloadHeader(reference.codec, .stored, count: StoredReference.bytes)
+        let count = reference.digest == nil ? StoredReference.bytes : StoredReference.bytesWithDigest
+        payloadHeader(reference.codec, .stored, count: count)
         objectID(reference.object.id)
         uint32(UInt32(reference.attachments))
         uint64(UInt64(reference.object.bytes))
+        if let digest = reference.digest { uint64(digest) }
     }
 }

@@ -64,7 +64,7 @@ final class Recorder: Part {
         guard state.isDurable else { return }
         for name in peers.directory.changedCounts.sorted() {
             let count = peers.directory.droppedCounts[name, default: 0]
-            state.writer.write(.droppedResults, UInt64(count), of: name)
+            state.writer.write(.droppedResults, UInt64(count), of: name.text)
         }
     }
 
@@ -108,8 +108,10 @@ final class Recorder: Part {
         guard let outcome = objects.wholeOutcome(of: task) else {
             preconditionFailure("an ended task has an outcome")
         }
-        let hasObject = objects.isInUse && outcome.storedValue() != nil
-        writer.write(hasObject ? .endedWithObject : .ended, entry.id.session) {
+        let object = objects.isInUse ? outcome.storedValue() : nil
+        let kind: EntryKind =
+            object == nil ? .ended : object?.digest == nil ? .endedWithObject : .endedWithDigest
+        writer.write(kind, entry.id.session) {
             writer.time(time)
             // The next scheduler may number the backends differently.
             writer.text(entry.choice.backend == 0 ? "" : backends.name(entry.choice.backend))
@@ -151,7 +153,7 @@ final class Recorder: Part {
             write(client, writer)
         }
         results.batches.writeFetches(writer)
-        for (name, count) in peers.directory.droppedCounts.sorted(by: <) {
+        for (name, count) in peers.directory.droppedCounts.byName {
             writer.write(.droppedResults, UInt64(count), of: name)
         }
         for key in state.keys.keys.sorted() {

@@ -80,7 +80,8 @@ final class AssignWriter: Part {
             && (client.hasEnqueuedJobs
                 || client.isLasting && ledger.lineages.needsWholeValue(task, of: client))
         let wholeFlag = isWhole ? Record.needsWholeValue : 0
-        let kindFlags = worker.about.backend.isEmpty ? flagsForWorker(task) : flagsForEngine(task)
+        var kindFlags = worker.about.backend.isEmpty ? flagsForWorker(task) : flagsForEngine(task)
+        if ledger.lineages.needsDigest(task, of: client, at: worker) { kindFlags |= Record.needsDigest }
         worker.link.beginRecord(.assign, flags: assignment.flags | flags | wholeFlag | kindFlags)
         write(assignment, of: task, plan, over: worker.link, at: worker)
         if !worker.about.backend.isEmpty { append(options.placement.engineFields, over: worker.link) }
@@ -160,6 +161,7 @@ final class AssignWriter: Part {
             link.writer.inlinePayload(.neutral, ConversionFunction.arguments)
         }
         for (position, value) in supplied.enumerated() {
+            tasks[value.task].isValueSeen = true
             append(value, attached: plan.attached.contains(position), over: link, at: worker)
         }
     }

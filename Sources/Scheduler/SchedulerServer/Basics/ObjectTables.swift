@@ -25,8 +25,9 @@ struct TaskObjects {
     /// Whether its value is an object, even if that is missing now.
     var hasValue = false
     var value: StoredReference?
-    /// The size of the value, also while it is missing.
+    /// The size and the digest of the value, also while it is missing.
     var valueBytes = 0
+    var digest: UInt64?
     var protection = Protection(replicas: 1, isRecomputable: false)
     var lineage: Lineage?
     /// For a value that was put in a lasting session, its outcome with the bytes.
@@ -222,6 +223,7 @@ final class ObjectTables: Part {
         self[task].hasValue = true
         self[task].value = reference
         self[task].valueBytes = reference.object.bytes
+        self[task].digest = reference.digest
         self[task].recomputationFailure = nil
         for store in directory.holders(of: reference.object.id) {
             if let worker = core.worker(store) { absorbValueEvent(.copied(task, to: worker)) }
@@ -264,6 +266,7 @@ final class ObjectTables: Part {
     func expectValue(_ reference: StoredReference, of task: TaskHandle) {
         self[task].hasValue = true
         self[task].valueBytes = reference.object.bytes
+        self[task].digest = reference.digest
         self[task].protection.replicas = replicas(of: task)
     }
 

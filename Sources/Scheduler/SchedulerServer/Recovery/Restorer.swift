@@ -102,7 +102,7 @@ final class Restorer: Part {
             stored.isUndone = kind == .undispatched
             core.replay(stored, into: &actions)
         case .cancelled: replay(.cancelled(TaskID(session: session, sequence: try entry.number())))
-        case .ended, .endedWithObject: try restoreEnd(&entry)
+        case .ended, .endedWithObject, .endedWithDigest: try restoreEnd(&entry)
         case .released: replay(.released(session, first: try entry.number(), count: try entry.number()))
         case .mayHaveRun: replay(.mayHaveRun(session, first: try entry.number(), count: try entry.number()))
         case .suspended: replay(.suspended(session, upTo: try entry.number()))

@@ -233,6 +233,7 @@ final class ChunkSender: Part {
         guard let (_, layout, next) = delivery.offered, next.isAtEnd else { return }
         if core.isReleased(delivery.task) { return abandon(delivery, to: client) }
         if let outcome = tasks[delivery.task].outcome {
+            tasks[delivery.task].isValueSeen = true
             outbox.noteRecord(for: client)
             let value = OutgoingLink.OutcomeValue.transferred(layout.codec, buffers: layout.sizes.count - 1)
             client.link.write(outcome, tasks[delivery.task], with: value)

@@ -339,6 +339,8 @@ final class ClientValues: Part {
         if let reference = outcome.storedValue() {
             objects.beginUse()
             objects.expectValue(reference, of: task)
+            // Reads are not recorded, because each would have to wait for the store.
+            tasks[task].isValueSeen = reference.digest != nil
             guard tasks[task].submission != nil, core.isIdempotent(task) else { return .stored }
             objects[task].protection.isRecomputable = true
             return ledger.lineages.keepLineage(of: task)

@@ -218,6 +218,7 @@ final class OutcomeWriter: Part {
             return deliver(task)
         }
         objects[task].isDeliveryOwed = false
+        tasks[task].isValueSeen = true
         outbox.noteRecord(for: client)
         client.link.write(outcome, tasks[task], with: .whole(objects.store.value(id)))
     }

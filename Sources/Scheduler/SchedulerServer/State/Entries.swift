@@ -49,6 +49,8 @@ enum EntryKind: UInt8 {
     case workerLeft = 17
     /// Like `ended`, but the outcome refers to an object. An older release would take that for the value.
     case endedWithObject = 18
+    /// Likewise, with the digest of the object. An older release stops here, and says why.
+    case endedWithDigest = 27
     /// A `ServiceEntry`, with the session 0. An older release stops here, and so cannot drop messages.
     case service = 19
     /// u64 sequence, text of the batch: a job has submitted the task that follows in the same commit.

@@ -93,7 +93,6 @@ final class ClientPeer {
     /// Whether its session may outlive its client or its scheduler; see `ClientValues.swift`.
     var isLasting: Bool { isDurable || batch != nil }
     var isLoggedWithoutLineage = false
-    var isWarnedOfChangedValue = false
     var lastScalingWarning: String?
     /// Whether it was ever allowed to call an actor directly.
     var hasDirectOffer = false

@@ -69,6 +69,8 @@ struct TaskEntry {
     var isWanted = false
     /// Whether the outcome was sent to the client without its value.
     var omitsValue = false
+    /// Whether the client or an attempt may have got its large value, which then must not change.
+    var isValueSeen = false
     var result: ResultFlags = []
     let function: FunctionKey
     /// Index in the session's `OptionTable`.

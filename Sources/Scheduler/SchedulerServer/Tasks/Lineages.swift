@@ -1,16 +1,12 @@
 // Keeps what is needed to compute a value again, and frees it with its task.
 
 import Logging
+import ObjectCore
 import ObjectStore
 import SchedulerCore
 import SessionTransport
 import TaskModel
 import Wire
-
-extension Limits {
-    /// A lost worker may take thousands of values of one function with it.
-    fileprivate static let changedValueWarningInterval = Interval.seconds(60)
-}
 
 final class Lineages: Part {
     let tables: Tables
@@ -20,8 +16,6 @@ final class Lineages: Part {
     private let causes: Causes
 
     private var lastFunctionNumber = Limits.reservedFunctionsStart
-    /// When the log may say again that a recomputed value has changed.
-    private var warnsOfChangeAt = Instant.origin
 
     init(_ basics: Basics, catalog: Catalog, causes: Causes) {
         tables = basics.tables
@@ -104,30 +98,24 @@ final class Lineages: Part {
                 savedBytes: configuration.objects.objectBytesMin)
     }
 
-    /// Call it before a recomputed value replaces the lost one, of which only the size is left to compare.
-    /// Comparing the contents would take a checksum of every large result.
-    func compare(recomputed reference: StoredReference, of task: TaskHandle) {
-        let before = objects[task].valueBytes
-        guard before > 0, before != reference.object.bytes else { return }
-        let function = objects[task].lineage?.functionName ?? ""
-        let warning =
-            "a lost value was computed again and has another size, so its readers may have seen different "
-            + "values; if the function is not deterministic, declare that its tasks are not idempotent"
-        if let client = peers.client(tasks[task].client), !client.isClosed, client.transport != nil,
-            !client.isWarnedOfChangedValue
-        {
-            client.isWarnedOfChangedValue = true
-            let text = "task \(tasks[task].id) of \(function): \(warning)"
-            client.link.write(ServiceMessage(service: "warnings", Array(text.utf8)))
-        }
-        guard now >= warnsOfChangeAt else { return }
-        warnsOfChangeAt = now + Limits.changedValueWarningInterval
-        logger.warning(
-            "\(warning)",
-            metadata: [
-                "task": "\(tasks[task].id)", "function": "\(function)",
-                "bytes_before": "\(before)", "bytes": "\(reference.object.bytes)",
-            ])
+    /// Whether the worker has to report the digest of a large value. The only worker of an embedded cluster
+    /// is spared the time, because its values end with the scheduler and the program.
+    func needsDigest(_ task: TaskHandle, of client: ClientPeer, at worker: WorkerPeer) -> Bool {
+        let isAlone = configuration.isEmbedded && worker.storeSite == .embedded && peers.workerCount == 1
+        if isAlone, !client.isDurable, objects.entry(task)?.original == nil { return false }
+        return configuration.comparesValues && worker.store != nil && core.isIdempotent(task)
+    }
+
+    /// Why the result of an attempt must not replace a lost value; nil if it may, or replaces none.
+    func difference(of task: TaskHandle, digest: () -> UInt64?) -> String? {
+        guard configuration.comparesValues, let original = objects.entry(task)?.original,
+            core.isCurrent(original), tasks[original].isValueSeen
+        else { return nil }
+        let before = objects[original].digest
+        if before != nil, before == digest() { return nil }
+        return "its result \(before == nil ? "may differ" : "differs") from the value that was already read "
+            + "or used. Submit the task again; to keep a copy of such a value, declare that its task is not "
+            + "idempotent, or use the option replicas"
     }
 
     /// Tells the operator once for each session that a large result is recorded for lack of a lineage.

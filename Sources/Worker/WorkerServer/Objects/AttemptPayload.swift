@@ -53,6 +53,7 @@ package struct AttemptPayload {
     var resultBytes = 0
 
     var needsWholeValue: Bool { record.flags & Record.needsWholeValue != 0 }
+    var needsDigest: Bool { record.flags & Record.needsDigest != 0 }
 
     /// The objects that its record names.
     package func neededObjects() throws(WireError) -> [SizedObject] {
@@ -103,7 +104,8 @@ package struct AttemptPayload {
     }
 
     private func flagsForExecutor(isBatched: Bool) -> UInt8 {
-        record.flags & ~(Record.needsObjects | Record.mayGather) | (isBatched ? Record.mayGather : 0)
+        let ofWorker = Record.needsObjects | Record.needsDigest | Record.mayGather
+        return record.flags & ~ofWorker | (isBatched ? Record.mayGather : 0)
     }
 
     func write(to output: inout ExecutorOutput, isBatched: Bool) {

@@ -258,7 +258,7 @@ package final class AttemptValues {
                 let bytesMin = store.settings.objectBytesMin
                 let isObject = link.takesObjects && bytes > bytesMin
                 resultSizes.learn(isObject ? bytes : 0, of: payload.function, objectBytesMin: bytesMin)
-                if isObject { return reportObject(outcome, body: body, bytes: bytes, now: now) }
+                if isObject { return reportObject(outcome, body: body, bytes: bytes, of: payload, now: now) }
             }
             // The attempt may be disowned. The request to forget its value could then hit the next one's.
             if !link.awaitsAdoption {
@@ -270,9 +270,9 @@ package final class AttemptValues {
         return nil
     }
 
-    private func reportObject(_ outcome: ExecutorOutcome, body: RawSpan, bytes: Int, now: Instant)
-        -> SizedObject?
-    {
+    private func reportObject(
+        _ outcome: ExecutorOutcome, body: RawSpan, bytes: Int, of payload: AttemptPayload, now: Instant
+    ) -> SizedObject? {
         let attempt = outcome.head.attempt
         guard bytes <= store.settings.memoryMax else {
             let detail =
@@ -285,7 +285,9 @@ package final class AttemptValues {
         }
         lastObjectNumber = lastObjectNumber == .max ? 1 : lastObjectNumber + 1
         let id = ObjectID(task: attempt.task, number: lastObjectNumber)
-        let reference = store.add(outcome.value(in: body), as: id, now: now)
+        let value = outcome.value(in: body)
+        var reference = store.add(value, as: id, now: now)
+        if payload.needsDigest { reference.digest = value.digest }
         outcome.write(body, to: link.outgoing, reference: reference)
         return reference.object
     }
