@@ -233,10 +233,10 @@ def test_values_that_are_put_cannot_fill_the_memory_of_the_scheduler(cluster: Cl
 @pytest.mark.parametrize("version", sorted(path.name for path in DIGESTS.iterdir()))
 def test_a_recorded_value_does_not_change_under_the_next_scheduler(cluster: Cluster, version: str) -> None:
     shutil.copytree(DIGESTS / version, cluster.directory / "state").chmod(0o700)
-    start(cluster, "--client-lease", "3", "--worker-lease", "1", "--results-expiry", "never")
+    start(cluster, "--results-expiry", "never")
     start_workers(cluster, "first")
     client = cluster.client()
-    (batch,) = eventually(client.batches, "the absent client's session becomes a batch")
+    (batch,) = client.batches()
     constant, drawn = client.attach(batch.name)
     assert constant.result(DEADLINE_SECONDS).stdout == bytes(SIZE)
     with pytest.raises(isthmus.ValueLost, match="its result differs"):
