@@ -191,7 +191,3 @@ void *cposix_map_memory(size_t count) {
 }
 
 void cposix_unmap_memory(void *start, size_t count) { (void)munmap(start, count); }
-
-int cposix_occurs(const void *part, size_t part_count, const void *bytes, size_t count) {
-    return count > 0 && memmem(bytes, count, part, part_count) != NULL;
-}

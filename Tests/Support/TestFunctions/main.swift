@@ -98,7 +98,6 @@ registry.register("echo") { (value: DynamicValue) in value }
 registry.register("draw", parameters: ["weights", "count"]) { (_: [String: Int], count: Int?) in
     Array(repeating: Int.random(in: 0...Int.max), count: count ?? 1)
 }
-// One name is short enough for the optimiser to put it into the instructions.
 registry.register("settings") { () -> [String?] in
     let environment = ProcessInfo.processInfo.environment
     return [environment["BLEND_STRENGTH"], environment["BLEND_RECIPE_FILE_PATH"]]

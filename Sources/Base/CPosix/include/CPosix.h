@@ -84,6 +84,3 @@ void cposix_prefer_huge_pages(void *start, size_t count);
 // Memory of its own, of huge pages where the system has them; NULL if there is none.
 void *cposix_map_memory(size_t count);
 void cposix_unmap_memory(void *start, size_t count);
-
-// Whether memmem finds the part in the bytes.
-int cposix_occurs(const void *part, size_t part_count, const void *bytes, size_t count);

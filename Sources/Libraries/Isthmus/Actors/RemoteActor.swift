@@ -171,7 +171,7 @@ public struct RemoteActor: Sendable {
                     + "concurrency of its own: give them in the ActorOptions")
         }
         // An actor that this process has made usually lasts only as long as the cached call that uses it.
-        if host == nil, pool == nil { CachedCall.computing?.warn(ofRead: "calls the actor \(about.type)") }
+        if host == nil, pool == nil { CachedCall.computing?.note(unseen: "calls the actor \(about.type)") }
         var options = options
         options.role = .call(actor: id)
         options.isIdempotent = options.isIdempotent && about.repeatsCalls
