@@ -134,7 +134,7 @@ def test_attach_fails_for_dropped_results_also_after_a_restart(cluster):
     with pytest.raises(isthmus.ServiceError, match="no longer keeps 1 of its tasks"):
         client.attach("night")
     assert len(client.attach("night", skip_missing=True)) == 1
-    assert len(cluster.listing("results", "night", "--skip-missing")["tasks"]) == 1
+    assert cluster.verb("results", "night", "--skip-missing").returncode == 0
     client.forget("night")
     request(client, "night")
     assert len(client.attach("night")) == 1

@@ -171,7 +171,8 @@ def test_a_large_result_counts_as_fetched_only_when_it_was_sent(cluster: Cluster
     words = r"'late' lacks a task.*--results-max"
     with pytest.raises(isthmus.TaskRefused, match=words), client.detached("late") as batch:
         batch.submit(tasks.double, 1)
-    values = [future.result(DEADLINE_SECONDS) for future in client.attach("night")[-4:]]
+    kept = client.attach("night", skip_missing=True)
+    values = [future.result(DEADLINE_SECONDS) for future in kept[-4:]]
     assert values == [tasks.repeated(letter, 3) for letter in "abcd"]
     assert client.batches()[0].unfetched == 0
 

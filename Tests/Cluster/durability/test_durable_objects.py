@@ -289,7 +289,8 @@ def test_the_results_of_a_lost_client_are_kept_within_the_limit(cluster: Cluster
     del futures
     lose(cluster, "first")
     start_workers(cluster, "second")
-    assert [number_of(future.result(DEADLINE_SECONDS)) for future in client.attach(name)] == [4, 5]
+    kept = client.attach(name, skip_missing=True)
+    assert [number_of(future.result(DEADLINE_SECONDS)) for future in kept] == [4, 5]
 
 
 LOST_WHILE_RUNNING = """

@@ -118,7 +118,9 @@ def enqueue(
     calls = calls_of(client)
     options = checked_options(function, task_options)
     about, payloads = jobs.describe(calls.engine, "enqueue", function, task_options, call, with_code=False)
-    taken = [*task_options, *(_OPTIONS_OF_RULES.get(rule, rule) for rule in rules)]
+    # A key always brings the rule `replace`, also if the caller has not named it.
+    named = [rule for rule, value in rules.items() if value is not False]
+    taken = [*task_options, *(_OPTIONS_OF_RULES.get(rule, rule) for rule in named)]
     if complaints := withheld_parameters("enqueue", function, call, taken):
         raise TypeError(complaints[0])
     defined, (codec, data) = records.decode_payloads(payloads)
