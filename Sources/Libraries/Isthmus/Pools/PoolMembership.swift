@@ -152,8 +152,8 @@ final class PoolMembership: Sendable {
     func resize(to size: Int) async throws {
         try Self.check(size: size)
         try checkIsOwn()
-        try await turns.enter()
-        defer { turns.leave() }
+        let turn = try await turns.enter()
+        defer { turns.leave(turn) }
         let living = try await livingMembers()
         let added = try await start(max(size - living.count, 0), of: plan.version, awaitsThem: true)
         plan.resize(to: size)
@@ -173,8 +173,8 @@ final class PoolMembership: Sendable {
 
     func replace(with constructor: TaskFunction, _ call: EncodedCall) async throws {
         try checkIsOwn()
-        try await turns.enter()
-        defer { turns.leave() }
+        let turn = try await turns.enter()
+        defer { turns.leave(turn) }
         let present = plan.version.constructor
         guard (present.kind, present.usesHints) == (constructor.kind, constructor.usesHints) else {
             throw IsthmusError.invalidOptions(

@@ -1,31 +1,42 @@
 import Synchronization
 
 /// The body of a `with` or of a closure, as the Swift tasks inside it know it. Each request names its block,
-/// and Python shows it the state of that block only.
+/// from which Python knows its context variables, and whether it has to wait.
 final class PythonBlock: Sendable {
     @TaskLocal static var current: PythonBlock?
 
     let number: Int
+    /// The queue of its callers. They must not wait behind those that wait for this block to end.
+    let turns: PythonTurns
     private let outer = PythonBlock.current
-    private let process: ObjectIdentifier
+    /// Those of its process.
+    private let holds: PythonHolds
     /// The Swift task whose calls run in the asyncio task of the block. Its child tasks run beside that.
     private let owner: Int?
+    /// Whether it has the interpreter to itself.
+    private let isExclusive: Bool
     private let isOpen = Atomic(true)
 
-    init(_ number: Int, of process: PythonProcess, isOwned: Bool) {
-        (self.number, self.process) = (number, ObjectIdentifier(process))
+    init(_ number: Int, of process: PythonProcess, isOwned: Bool, isExclusive: Bool) {
+        self.number = number
+        self.isExclusive = isExclusive
+        holds = process.holds
         owner = isOwned ? currentTaskIdentity() : nil
+        turns = isExclusive ? PythonTurns() : PythonBlock.innermost(of: process)?.turns ?? process.holds.turns
+        if isExclusive { holds.beginBlock() }
     }
 
     var isOfCurrentTask: Bool { owner != nil && owner == currentTaskIdentity() }
 
     /// A Swift task that outlives the block belongs to the one around it from now on.
-    func close() { isOpen.store(false, ordering: .relaxed) }
+    func close() { if isOpen.exchange(false, ordering: .relaxed), isExclusive { holds.endBlock() } }
 
-    static func innermost(of process: PythonProcess) -> PythonBlock? {
-        guard let current else { return nil }
-        return sequence(first: current, next: \.outer).first {
-            $0.process == ObjectIdentifier(process) && $0.isOpen.load(ordering: .relaxed)
+    static func innermost(of process: PythonProcess) -> PythonBlock? { current?.innermost(of: process) }
+
+    /// The first open block of a process, among this one and those around it.
+    func innermost(of process: PythonProcess) -> PythonBlock? {
+        sequence(first: self, next: \.outer).first {
+            $0.holds === process.holds && $0.isOpen.load(ordering: .relaxed)
         }
     }
 }

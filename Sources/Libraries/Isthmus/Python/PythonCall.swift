@@ -1,4 +1,3 @@
-import Logging
 import Synchronization
 import TaskModel
 import Wire
@@ -7,13 +6,10 @@ import Wire
 /// closure's result is the argument of another, in which the call goes on. A coroutine also ends the
 /// task if other requests wait, and its result is fetched by a later one.
 struct PythonCall: Sendable {
-    /// Whether this code runs in a closure that Python waits for.
-    @TaskLocal private static var isInClosure = false
-
     private let process: PythonProcess
     private let number: Int
     private let began = ContinuousClock.now
-    private var hasTurn = false
+    private var wasSuspended = false
     /// The last callback that has arrived; 0 if there was none.
     private var callback = 0
 
@@ -38,22 +34,17 @@ struct PythonCall: Sendable {
             if !request.isUpkeep, reply.reference?.number != call.number {
                 call.process.release([call.number])
             }
-            call.finish(hasWaited: call.callback != 0)
+            call.finish()
             return reply
         } catch {
             throw await call.fail(error, request)
         }
     }
 
-    nonisolated(nonsending) private mutating func converse(_ first: PythonRequest) async throws -> PythonReply
-    {
-        var request = first
-        defer { withExtendedLifetime(first) {} }
-        if Self.isInClosure {
-            request.flags.insert(.isNested)
-        } else if !request.closures.isEmpty {
-            try await takeTurn()
-        }
+    nonisolated(nonsending) private mutating func converse(
+        _ request: PythonRequest
+    ) async throws -> PythonReply {
+        defer { withExtendedLifetime(request) {} }
         var reply = try await deliver(request)
         guard reply.kind == .callback || reply.kind == .suspended else { return reply }
         let started = ContinuousClock.now - .microseconds(Int64(reply.outcome.head.ranMicroseconds))
@@ -76,17 +67,15 @@ struct PythonCall: Sendable {
         let recovered = Promise<PythonReply?>()
         Task.detached {
             var request = PythonRequest(
-                process, verb: "recover", first.flags.intersection(.wantsValue).union(.isNested))
+                process, verb: "recover", first.flags.intersection(.wantsValue).union(.isUrgent))
             // A number always encodes. If the request fails, the caller gets its `CancellationError`.
             try? await request.add([number])
             let reply = try? await process.send(request, number: number)
             recovered.resolve(.success(reply))
-            if reply?.hasResult == true, case .success(nil)? = recovered.result {
-                Logger(label: "isthmus").warning(
-                    "the result of a cancelled Python coroutine came too late, and is dropped")
-            }
         }
-        await Task { await recovered.wait(within: Limits.pythonUnwindWait) }.value
+        // Most other calls have no coroutine, and their cancellation must not wait for a long call.
+        let limit = wasSuspended ? nil : Limits.pythonUnwindWait
+        await Task { await recovered.wait(within: limit) }.value
         recovered.resolve(.success(nil))
         guard let reply = try recovered.result?.get(), reply.hasResult
         else { throw CancellationError() }
@@ -98,40 +87,60 @@ struct PythonCall: Sendable {
         of first: PythonRequest, _ started: ContinuousClock.Instant
     ) async throws -> PythonRequest {
         // The call has left Python's stack.
-        finish(hasWaited: callback != 0)
-        hasTurn = false
+        finish()
+        wasSuspended = true
         let (news, options) = (process.calls.beginWaiting(number), process.callOptions)
         process.runEventLoop()
         let deadline = first.isCleanup ? nil : options.deadline.map { $0 - (.now - began) }
         let left = [options.timeout.map { $0 - (.now - started) }, deadline].compactMap(\.self).min()
         if process.end == nil { await process.lease.session.lendingSlot { await news.wait(within: left) } }
         process.calls.endWaiting(number)
-        if !first.isCleanup { try news.result?.get() }
+        if case .failure(let error)? = news.result,
+            !first.isCleanup || error as? IsthmusError == PythonHolds.failure
+        {
+            throw error
+        }
         var request = PythonRequest(
-            process, verb: "resume", first.flags.intersection([.wantsValue, .isNested]))
+            process, verb: "resume", first.flags.intersection(.wantsValue).union(.isUrgent))
         request.isCleanup = first.isCleanup
         try await request.add([number])
         return request
     }
 
-    nonisolated(nonsending) private mutating func takeTurn() async throws {
-        try await process.turns.enter()
-        hasTurn = true
-    }
-
     /// Sends a request until the interpreter takes it.
-    nonisolated(nonsending) private mutating func deliver(
-        _ request: PythonRequest
-    ) async throws -> PythonReply {
-        while true {
+    nonisolated(nonsending) private func deliver(_ request: PythonRequest) async throws -> PythonReply {
+        try Task.checkCancellation()
+        var change = process.holds.nextChange
+        var reply = try await process.send(request, number: number)
+        guard reply.kind == .later else { return reply }
+        // The calls in the queue may wait for the block or the call that this request ends.
+        let turns = request.isCleanup || request.flags.contains(.isAnswer) ? PythonTurns() : request.turns
+        let turn = turns.join()
+        defer { turns.leave(turn) }
+        let mark = turns.patience.mark
+        // Python's stack cannot go on without an answer.
+        let isLimited = !request.flags.contains(.isAnswer)
+        let deadline = isLimited ? process.callOptions.deadline.map { began + $0 } : nil
+        await turn.wait(within: deadline.map { $0 - .now })
+        while reply.kind == .later {
             try Task.checkCancellation()
-            let change = process.turns.nextChange
-            let reply = try await process.send(request, number: number)
-            if reply.kind != .later { return reply }
-            // One at a time, or all of them would be sent again after each change.
-            if !hasTurn, !request.flags.contains(.isAnswer) { try await takeTurn() }
-            await change.wait()
+            guard turn.isDone, change.isDone else {
+                let isLate = deadline.map { $0 <= .now }
+                if isLimited, isLate ?? turns.patience.isExhausted(since: mark, by: process.holds) {
+                    throw PythonHolds.failure
+                }
+                await change.wait(within: Limits.pythonHoldWaitStep)
+                // The upkeep interrupts a coroutine of the holder, and notices a lock that was released.
+                process.release([])
+                continue
+            }
+            change = process.holds.nextChange
+            // A coroutine makes way only for another request, and the rest of the queue sends none.
+            process.release([])
+            reply = try await process.send(request, number: number)
         }
+        process.holds.noteAdmission()
+        return reply
     }
 
     /// Runs the closure that Python has called.
@@ -146,17 +155,16 @@ struct PythonCall: Sendable {
         }
         let names = parts[4].listed.compactMap(\.string)
         let keywords = Dictionary(zip(names, objects.suffix(names.count))) { $1 }
-        let block = PythonBlock(try parts[5].decoded(as: Int.self), of: process, isOwned: false)
+        let block = PythonBlock(
+            try parts[5].decoded(as: Int.self), of: process, isOwned: false, isExclusive: true)
         defer { block.close() }
         process.calls.noteCallback(in: number)
         do {
-            return try await Self.$isInClosure.withValue(true) { [process] in
-                var answer = PythonRequest(process, verb: "returned", .isAnswer)
-                try await PythonBlock.$current.withValue(block) {
-                    try await answer.add([try await body(objects.dropLast(names.count), keywords)])
-                }
-                return answer
+            var answer = PythonRequest(process, verb: "returned", .isAnswer)
+            try await PythonBlock.$current.withValue(block) {
+                try await answer.add([try await body(objects.dropLast(names.count), keywords)])
             }
+            return answer
         } catch {
             process.calls.keep(error, ofCallback: callback)
             var answer = PythonRequest(process, verb: "threw", .isAnswer)
@@ -179,10 +187,8 @@ struct PythonCall: Sendable {
         }
     }
 
-    private func finish(hasWaited: Bool) {
-        if hasWaited { process.turns.change() }
-        if hasTurn { process.turns.leave() }
-    }
+    /// A call that has waited for a closure has kept others out.
+    private func finish() { if callback != 0 { process.holds.change() } }
 
     /// Cleans up, and returns the error for the caller.
     private func fail(_ error: any Error, _ request: PythonRequest) async -> any Error {
@@ -190,8 +196,7 @@ struct PythonCall: Sendable {
             process.release([number])
             let unwound = Promise<Void>()
             Task.detached {
-                var call = self
-                await call.abandon()
+                await self.abandon()
                 withExtendedLifetime(request) { unwound.resolve(.success(())) }
             }
             // The caller's next call should not find the locks of this one still taken.
@@ -201,7 +206,6 @@ struct PythonCall: Sendable {
         } else {
             // A call that was stopped too late has stored its result. This also cancels a coroutine.
             process.release([number])
-            finish(hasWaited: false)
         }
         guard case IsthmusError.python(let exception) = error,
             let callback = exception.attributes["swift_callback"]?.int
@@ -210,7 +214,7 @@ struct PythonCall: Sendable {
     }
 
     /// Python may wait for a closure of this call, even if no callback has arrived here. This ends the wait.
-    private mutating func abandon() async {
+    private func abandon() async {
         var request = PythonRequest(process, verb: "abandoned", .isAnswer)
         request.isCleanup = true
         try? await request.add([callback])
@@ -224,6 +228,6 @@ struct PythonCall: Sendable {
             break
         }
         process.release([number])
-        finish(hasWaited: true)
+        process.holds.change()
     }
 }

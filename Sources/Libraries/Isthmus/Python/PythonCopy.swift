@@ -20,6 +20,21 @@ extension PythonObject {
     private func submitCopy(_ codec: TaskOptions.ResultCodec, isQuiet: Bool) async throws -> TaskHandle {
         guard attributePath.isEmpty else { return try await resolved().submitCopy(codec, isQuiet: isQuiet) }
         let process = try await owningProcess()
+        if let blocks = process.holds.pastBlocks {
+            let copy = try await submitCopy(codec, isQuiet: isQuiet, to: process)
+            if process.holds.pastBlocks == blocks { return copy }
+        }
+        // That task cannot be put off, and must not see what another task does in its block.
+        return try await perform(.verb("empty_block"), []).object().with { _ in
+            let copy = try await submitCopy(codec, isQuiet: isQuiet, to: process)
+            await copy.entry.ended()
+            return copy
+        }
+    }
+
+    private func submitCopy(
+        _ codec: TaskOptions.ResultCodec, isQuiet: Bool, to process: PythonProcess
+    ) async throws -> TaskHandle {
         if let end = process.end { throw end }
         let function = TaskFunction.python("isthmus_bridge.executors.objects.entry:copy_of_handle")
         var encoder = CallEncoder(function)

@@ -5,7 +5,8 @@
 ///
 /// The closure runs in this program, and may use handles. It returns anything that can be an argument. It is
 /// kept for as long as Python refers to it. What it throws is a `SwiftError` in Python; if Python does not
-/// catch that, the call throws the original error.
+/// catch that, the call throws the original error. While it runs, it has the interpreter to itself, like the
+/// body of `PythonObject.with`.
 public final class PythonFunction: Sendable {
     /// Thrown by a closure to raise a certain exception: `throw PythonFunction.Raise(python.StopIteration)`.
     public struct Raise: Error {

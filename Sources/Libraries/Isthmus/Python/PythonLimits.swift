@@ -12,6 +12,11 @@ extension Limits {
     /// How long a stopped call with closures waits until Python has left it, and a cancelled one for the
     /// result that its coroutine may have had. That takes a round trip, unless another call is in the way.
     static let pythonUnwindWait = Duration.milliseconds(500)
+    /// How long a call waits for a block that has the interpreter to itself, not counting the time in which
+    /// Python computes. The block may be waiting for the call. A transaction takes far less.
+    static let pythonHoldWaitMax = Duration.seconds(30)
+    /// The steps in which that time is counted, and in which the interpreter is asked for released locks.
+    static let pythonHoldWaitStep = Duration.milliseconds(250)
     /// How often a long call is asked for its output. Workers report that four times a second.
     static let pythonOutputInterval = Duration.milliseconds(100)
     /// The output of one call that is kept until it is printed, for each stream: some 200,000 lines.

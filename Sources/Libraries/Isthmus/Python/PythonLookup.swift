@@ -8,6 +8,7 @@ final class PythonLookup: Sendable {
     let number: Int
     let name: String
     let block: Int
+    let caller = currentTaskIdentity() ?? 0
     let owner: PythonObject
 
     init(_ name: String, of owner: PythonObject, in process: PythonProcess) {

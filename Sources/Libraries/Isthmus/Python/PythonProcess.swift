@@ -25,12 +25,15 @@ final class PythonProcess: Sendable {
         /// The requests since the last pause began, and for how much longer they may stand in for asking.
         var requests = 0
         var quietFor = Duration.zero
+        /// The reading of `patience` since which coroutines stand still.
+        var pausedSince: Duration?
     }
 
     let lease: SessionLease
     private let call: CheckedCall
-    let turns = PythonTurns()
+    let holds = PythonHolds()
     let calls = PythonOpenCalls()
+    private let patience = PythonPatience()
     /// Whether any call is known to have had a coroutine.
     let hasAwaited = Atomic(false)
     let lookups = UnsentLookups()
@@ -112,7 +115,7 @@ final class PythonProcess: Sendable {
     func drain() async {
         await calls.awaitEnd()
         guard state.withLock({ $0.isTidying }) else { return }
-        var request = PythonRequest(self, verb: "same", .isNested)
+        var request = PythonRequest(self, verb: "same", .isUrgent)
         // nil always encodes. If the request fails, the objects are freed at the end of the process.
         try? await request.add([nil])
         _ = try? await PythonCall.run(request)
@@ -143,7 +146,7 @@ final class PythonProcess: Sendable {
     @discardableResult private func ended(with error: IsthmusError) -> IsthmusError {
         // The closures are dropped outside the lock, because they may hold handles.
         let before = state.withLock { exchange(&$0, with: State(end: $0.end ?? error, hasEnded: true)) }
-        turns.change()
+        holds.change()
         calls.wake()
         return before.end ?? error
     }
@@ -155,8 +158,11 @@ final class PythonProcess: Sendable {
             state.requests += 1
             return exchange(&state.released, with: [])
         }
+        let isUpkeep = request.isUpkeep
+        if !isUpkeep { holds.runningRequests.add(1, ordering: .relaxed) }
         defer {
-            if !request.isUpkeep, !request.flags.contains(.isAnswer) || !request.isCleanup { release([]) }
+            if !isUpkeep { holds.runningRequests.subtract(1, ordering: .relaxed) }
+            if !isUpkeep, !request.flags.contains(.isAnswer) || !request.isCleanup { release([]) }
             withExtendedLifetime(request) {}
         }
         var taken: [UnsentLookups.Entry] = []
@@ -265,12 +271,27 @@ extension PythonProcess {
         let ended: [Int]
         let loop: EventLoop
         let awaits: Bool
+        /// Whether a lock was released that Swift had taken with `acquire()`.
+        let unlocked: Bool
     }
 
     private enum EventLoop: String, Decodable {
         case idle, busy
         /// It has made way for other requests, or waits for a closure.
         case interrupted, blocked
+        /// It stands still, because a Swift task has the interpreter to itself.
+        case paused
+    }
+
+    /// Ends the calls whose coroutines have stood still for too long. A deadline ends them by itself.
+    private func limitPause(of loop: EventLoop) {
+        let earlier = state.withLock { exchange(&$0.pausedSince, with: nil) }
+        guard loop == .paused, callOptions.deadline == nil, calls.areWaiting else { return }
+        let since = earlier ?? patience.mark
+        if patience.isExhausted(since: since, by: holds) {
+            return calls.wake(with: .failure(PythonHolds.failure))
+        }
+        state.withLock { $0.pausedSince = since }
     }
 
     /// Returns the pause before the next time; nil if nothing is left to do.
@@ -291,13 +312,15 @@ extension PythonProcess {
             return state.closures.compactMap { $1.isHeld ? nil : $0 }
         }
         guard let idle else { return nil }
-        var request = PythonRequest(self, verb: "tidy", [.wantsValue, .isNested])
+        var request = PythonRequest(self, verb: "tidy", [.wantsValue, .isUrgent])
         request.isCleanup = true
         do {
             try await request.add([idle, Limits.pythonPollPauseMax / .seconds(1)])
             let tidied: Tidied = try await PythonCall.run(request).value()
             if tidied.awaits { hasAwaited.store(true, ordering: .relaxed) }
             calls.wake(tidied.ended)
+            if tidied.unlocked { holds.change() }
+            limitPause(of: tidied.loop)
             // Returned, so that they are dropped outside the lock.
             _ = state.withLock { state -> [Closure] in
                 let isQuiet = !tidied.threads && !tidied.served && tidied.loop == .idle

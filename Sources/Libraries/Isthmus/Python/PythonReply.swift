@@ -6,7 +6,7 @@ struct PythonReply: Sendable {
         case object, value, exhausted
         /// The call waits for the result of a closure.
         case callback
-        /// Nothing was done. The request can be sent again when a call that waits for a closure has ended.
+        /// Nothing was done. Another Swift task has the interpreter to itself, so the request has to wait.
         case later
         /// The coroutine of the call goes on, but has made way for other requests.
         case suspended

@@ -10,8 +10,8 @@ struct PythonRequest: Sendable {
         static let wantsValue = Flags(rawValue: 1)
         /// The last argument lists the places of recipes.
         static let hasPlaces = Flags(rawValue: 2)
-        /// It comes from a closure that Python waits for, so it cannot be put off.
-        static let isNested = Flags(rawValue: 4)
+        /// It calls nothing of the user's, so it runs even while another task has the interpreter to itself.
+        static let isUrgent = Flags(rawValue: 4)
         /// It continues a call that waits for a closure.
         static let isAnswer = Flags(rawValue: 8)
         /// It comes from the Swift task that has entered its block.
@@ -34,7 +34,7 @@ struct PythonRequest: Sendable {
     var flags: Flags
     /// Whether it cleans up. Then it has no deadline, which could pass behind a long call.
     var isCleanup = false
-    private let block: Int
+    private let block: PythonBlock?
     private let caller = currentTaskIdentity() ?? 0
     private let target: Int
     private let path: [String]
@@ -56,12 +56,15 @@ struct PythonRequest: Sendable {
 
     private init(_ process: PythonProcess, _ function: (Int, [String]), _ flags: Flags) {
         let inside = PythonBlock.innermost(of: process)
-        (self.process, block, (target, path)) = (process, inside?.number ?? 0, function)
+        (self.process, block, (target, path)) = (process, inside, function)
         self.flags = inside?.isOfCurrentTask == true ? flags.union(.ownsBlock) : flags
     }
 
     /// Whether the process has made it for its own upkeep, and no caller waits for it.
     var isUpkeep: Bool { target == PythonReference.verbs && path == ["tidy"] }
+    /// The block may have ended while the request was put off.
+    private var openBlock: PythonBlock? { block?.innermost(of: process) }
+    var turns: PythonTurns { openBlock?.turns ?? process.holds.turns }
     var lookups: [PythonLookup] {
         objects.compactMap { $0.attributeLookup?.process === process ? $0.attributeLookup : nil }
     }
@@ -139,11 +142,12 @@ struct PythonRequest: Sendable {
         -> NeutralEncoding
     {
         // Python reads one string of bytes faster than several numbers.
-        var head = ByteWriter(capacity: 8 * (6 + 3 * lookups.count + released.count))
-        head.numbers([number, flags.rawValue, target, block, caller, lookups.count])
+        var head = ByteWriter(capacity: 8 * (6 + 4 * lookups.count + released.count))
+        head.numbers([number, flags.rawValue, target, openBlock?.number ?? 0, caller, lookups.count])
         var all: [NeutralValue] = []
         for lookup in lookups {
-            head.numbers([lookup.number, lookup.owner.entryAndPath(in: process).0, lookup.block])
+            let owner = lookup.owner.entryAndPath(in: process).0
+            head.numbers([lookup.number, owner, lookup.block, lookup.caller])
             all.append(.string(lookup.name))
         }
         head.numbers(released)

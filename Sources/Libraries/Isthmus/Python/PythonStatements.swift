@@ -126,7 +126,11 @@ extension PythonObject {
     }
 
     /// `with object as entered:`, or `async with`. The context is left also if `body` throws or is cancelled.
-    /// Its settings hold for `body` and the Swift tasks that this starts.
+    ///
+    /// A synchronous block has the interpreter to itself: only `body` and the Swift tasks that inherit its
+    /// task-local values make calls. Those of other tasks wait, and throw `IsthmusError.limit` if the block
+    /// has kept them waiting for 30 s in which Python has not computed, or beyond the interpreter's
+    /// `deadline` if it has one. Asynchronous blocks overlap, and each has its own context variables.
     ///
     /// If the context manager suppresses the error, the result is `()`, nil or `None`. A body with another
     /// type of result has none to give then, so its error is thrown all the same.
@@ -136,44 +140,61 @@ extension PythonObject {
     ) async throws -> Result {
         let manager = if case .names = pathRoot { try await resolved() } else { self }
         let process = try await manager.owningProcess()
-        let block = PythonBlock(process.nextNumber(), of: process, isOwned: true)
-        defer { block.close() }
-        let isInOwnBlock = PythonBlock.innermost(of: process)?.isOfCurrentTask == true
-        let arguments: [Any?] = [manager, manager.entryAndPath(in: process).0, block.number, isInOwnBlock]
         // It knows whether it was entered, which a cancelled caller does not.
-        let context = try await manager.perform(.verb("Context"), arguments).object()
+        let context = PythonReference(process, process.nextNumber(), form: .array([]))
+        let isInOwnBlock = PythonBlock.innermost(of: process)?.isOfCurrentTask == true
+        let arguments: [Any?] = [
+            manager, manager.entryAndPath(in: process).0, context.number, isInOwnBlock,
+            currentTaskIdentity() ?? 0,
+        ]
+        let isExclusive: Bool = try await manager.perform(.verb("prepare"), arguments, [], .wantsValue)
+            .value()
+        let block = PythonBlock(context.number, of: process, isOwned: true, isExclusive: isExclusive)
         let result: Result
         do {
-            let entered = try await context.callAttribute("enter")
+            let entered = try await manager.perform(.verb("enter"), [context.number]).object()
             result = try await PythonBlock.$current.withValue(block) { try await body(entered) }
         } catch {
-            guard process.end == nil, try await context.leaveContext(after: error) else { throw error }
+            guard process.end == nil, try await context.leave(block, after: error) else { throw error }
             let none = PythonReference(process, 0, form: .null).object
             let empty = (Result.self as? any ExpressibleByNilLiteral.Type)?.init(nilLiteral: ())
             for case let nothing as Result in [empty ?? (), none] as [Any] { return nothing }
             throw error
         }
-        _ = try await context.leaveContext(after: nil)
+        _ = try await context.leave(block, after: nil)
         return result
     }
+}
 
-    /// Returns whether the error is suppressed. It runs in a task of its own, which is not cancelled.
-    private func leaveContext(after error: (any Error)?) async throws -> Bool {
-        try await Task {
-            let told = error.map { $0 is CancellationError ? ["cancelled"] : PythonFunction.told($0) }
-            let process = try await owningProcess()
-            var request = PythonRequest(process, calling: self[attribute: "leave"], .wantsValue)
-            request.isCleanup = true
-            try await request.add([told])
-            while true {
-                do {
-                    return try await PythonCall.run(request).value()
-                } catch IsthmusError.cancelled {
-                    // `cancelAll` has caught the request. Python leaves only once, and repeats its answer.
-                } catch IsthmusError.lost where process.end == nil {
-                    // A new scheduler does not know whether the request has run.
-                }
+extension PythonReference {
+    /// Leaves this context. Returns whether the error is suppressed.
+    fileprivate func leave(_ block: PythonBlock, after error: (any Error)?) async throws -> Bool {
+        // A task of its own is not cancelled.
+        let outcome = await Task { try await requestExit(after: error) }.result
+        if case .failure(let failure) = outcome, failure as? IsthmusError == PythonHolds.failure {
+            // The holder may be waiting for this task. The caller gets an error, so the manager does too.
+            Task { _ = try? await leave(block, after: error ?? failure) }
+        } else {
+            block.close()
+            process.holds.change()
+        }
+        return try outcome.get()
+    }
+
+    private func requestExit(after error: (any Error)?) async throws -> Bool {
+        let told = error.map { $0 is CancellationError ? ["cancelled"] : PythonFunction.told($0) }
+        var request = PythonRequest(process, verb: "leave", .wantsValue)
+        request.isCleanup = true
+        try await request.add([number, told])
+        defer { withExtendedLifetime(self) {} }
+        while true {
+            do {
+                return try await PythonCall.run(request).value()
+            } catch IsthmusError.cancelled {
+                // `cancelAll` has caught the request. Python leaves only once, and repeats its answer.
+            } catch IsthmusError.lost where process.end == nil {
+                // A new scheduler does not know whether the request has run.
             }
-        }.value
+        }
     }
 }

@@ -1,41 +1,36 @@
-/// Orders the calls of a process that involve closures. Those that wait for a closure lie on top of each
-/// other on Python's stack, so only the last can go on, and there must not be many.
+/// Lets callers go on one at a time, in order. Of the calls that an interpreter has put off, only the first
+/// is sent again when a block ends, or each block would cost a round trip for each call that waits.
 final class PythonTurns: Sendable {
-    private struct State {
-        var isTaken = false
-        var waiting: ArraySlice<Waiter<Bool>> = []
-        var change = Promise<Void>()
+    let patience = PythonPatience()
+    private let waiting = ClientMutex<[Promise<Void>]>([])
+
+    /// The promise is resolved when all earlier callers have left.
+    func join() -> Promise<Void> {
+        let turn = Promise<Void>()
+        advance { $0.append(turn) }
+        return turn
     }
 
-    private let state = ClientMutex(State())
-
-    /// Waits until all earlier callers have left. Throws `CancellationError`.
-    func enter() async throws {
-        let waiter = Waiter<Bool>()
-        state.withLock { state in
-            if state.isTaken { state.waiting.append(waiter) } else { waiter.give(true) }
-            state.isTaken = true
-        }
-        let hasTurn = await withTaskCancellationHandler {
-            await waiter.value
-        } onCancel: {
-            waiter.give(false)
-        }
-        if !hasTurn { throw CancellationError() }
+    /// Joins and waits for the turn. Throws `CancellationError`.
+    func enter() async throws -> Promise<Void> {
+        let turn = join()
+        await turn.wait()
+        if turn.isDone { return turn }
+        leave(turn)
+        throw CancellationError()
     }
 
-    func leave() {
-        while true {
-            let next = state.withLock { state in
-                state.isTaken = !state.waiting.isEmpty
-                return state.waiting.popFirst()
-            }
-            if next?.give(true) != false { return }
+    func leave(_ turn: Promise<Void>) {
+        advance { waiting in
+            if let index = waiting.firstIndex(where: { $0 === turn }) { waiting.remove(at: index) }
         }
     }
 
-    /// Resolved when the next call has left Python's stack.
-    var nextChange: Promise<Void> { state.withLock { $0.change } }
-
-    func change() { state.withLock { exchange(&$0.change, with: Promise()) }.resolve(.success(())) }
+    private func advance(after change: (inout [Promise<Void>]) -> Void) {
+        let first = waiting.withLock { waiting in
+            change(&waiting)
+            return waiting.first
+        }
+        first?.resolve(.success(()))
+    }
 }

@@ -101,9 +101,7 @@ final class OutputForwarder: Sendable {
             let errors = outcome.parts.first(where: { $0.kind == .standardError })
         else { return }
         for line in errors.bytes.array.split(separator: UInt8(ascii: "\n"))
-        where line.starts(with: "isthmus: this driver ".utf8)
-            || line.starts(with: "isthmus: this interpreter ".utf8)
-        {
+        where line.starts(with: "isthmus: this driver ".utf8) {
             warn(String(decoding: line, as: UTF8.self))
         }
     }

@@ -37,8 +37,8 @@ import Testing
         let inner = PythonFunction { (x: Int) in -x }
         let outer = PythonFunction { list in (try await python.sorted(list, key: inner), list) }
         #expect(try await module.locked(outer, [1, 2]).repr() == "([2, 1], [1, 2])")
-        let detached = PythonFunction { x, y in try await Task.detached { try await x + y }.value }
-        #expect(try await module.locked(detached, 1, 2).value() == 3)
+        let child = PythonFunction { x, y in try await Task { try await x + y }.value }
+        #expect(try await module.locked(child, 1, 2).value() == 3)
         let viaTask = PythonFunction { list in
             try await SharedCluster.client.submit(.swift("total"), list, as: Double.self)
         }
@@ -98,7 +98,8 @@ import Testing
             for number in 0..<40 {
                 group.addTask {
                     let result =
-                        try await number < 10 ? module.locked(double, number) : module.call_kept(number)
+                        try await number < 10
+                        ? module.locked(double, number) : module.locked(module.call_kept, number)
                     #expect(try await result.value() == 2 * number)
                 }
             }

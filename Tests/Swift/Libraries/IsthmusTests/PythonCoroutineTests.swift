@@ -99,7 +99,7 @@ import Testing
         #expect(rows == [[7]])
     }
 
-    @Test func `A function gets the loop if it needs one, and only then`() async throws {
+    @Test func `A function finds the loop only inside withEventLoop`() async throws {
         let python = try await PythonInterpreter.shared
         let module = try await python.makeModule(
             """
@@ -111,7 +111,8 @@ import Testing
                 return "running"
             """)
         let marker = Marker()
-        try await module.needs(marker.path)
+        #expect(await failureText { try await module.needs(marker.path) }.contains("withEventLoop"))
+        try await python.withEventLoop { try await module.needs(marker.path) }
         try await eventually("the loop runs without a call") { marker.isThere }
         #expect(try await module.probes().value() == "none")
         #expect(try await python.withEventLoop { try await module.probes().value() } == "running")

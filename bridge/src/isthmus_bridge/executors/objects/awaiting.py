@@ -4,9 +4,9 @@ A call runs the event loop until its coroutine has ended or another request wait
 Swift keeps the loop running with `tidy`, which reports the end, and fetches the result with `resume`.
 
 While the loop has work, the client submits about three tasks a second to keep it going. The coroutines of one
-Swift task run in one asyncio task. A cancelled call waits up to 0.5 s to learn whether its coroutine had
-already finished, and if so returns the result. A closure that a coroutine calls blocks the loop, so the
-coroutines that the closure calls run in a second loop, and cannot use objects that are bound to the first.
+Swift task run in one asyncio task. A cancelled call waits to learn whether its coroutine had already
+finished, and if so returns the result. A closure that a coroutine calls blocks the loop, so the coroutines
+that the closure calls run in a second loop, and cannot use objects that are bound to the first.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import importlib
-import warnings
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
@@ -145,6 +144,7 @@ def result(job: Job, number: int) -> Any:
     loop, reason = job.runner.loop, 0
     yields = loop is _loops[0] and scopes.is_main_thread()
     _jobs[number], table.when_freed[number] = job, _abandon
+    table.note_made(number)
     try:
         # Other calls' coroutines must not run as this call, whose cancellation would hit their closures.
         is_waited_for = yields and bool(_suspended)
@@ -182,9 +182,6 @@ def recover(number: int) -> Any:
 
 def _abandon(number: int) -> None:
     job = _jobs.pop(number)
-    if number in _suspended and job.has_result() and job.take() is not None:
-        text = "the result of a coroutine is dropped, because its call was stopped before it could be fetched"
-        warnings.warn_explicit(text, RuntimeWarning, "<Swift>", 0)
     _suspended.discard(number)
     job.discard()
     if not job.is_done:
@@ -204,11 +201,24 @@ def run_loop(seconds: float) -> dict[str, Any]:
         state = "blocked"
     elif not has_work():
         state = "idle"
+    elif _is_paused():
+        state = "paused"
     else:
         is_interrupted = _run(lambda: _ended, seconds, yields=True)
         state = "idle" if not _loops[0].has_work() else "interrupted" if is_interrupted else "busy"
     ended, _ended[:] = _ended[:], []
     return {"loop": state, "ended": ended, "awaits": bool(_callers or _jobs)}
+
+
+def _is_paused() -> bool:
+    """As in Python, other coroutines run during a synchronous block only while its own code awaits."""
+    if not table.holds or not table.holds[-1].pauses_loop:
+        return False
+    own = table.holds[-1].entries
+    return not (
+        any(number in own and not job.is_done for number, job in _jobs.items())
+        or any(number in own and scope.is_asynchronous for number, scope in scopes.opened.items())
+    )
 
 
 def _is_blocked() -> bool:

@@ -3,6 +3,7 @@
 An executor can only speak to a client by ending a task. So a callback ends the running task with a question,
 and the calling thread then runs the interpreter's tasks until one brings the answer. The call goes on as that
 task. What the closure does with handles thus runs in the thread that has called it, as it would in Python.
+Calls of other Swift tasks are put off meanwhile; see `holds`.
 
 Any Python thread may call a closure, one thread at a time. The closure runs in the Swift task of whichever
 call is in progress. If there is none, it starts within about 0.3 s, the interval at which the client polls,
@@ -28,13 +29,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import _isthmus
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
 from isthmus_bridge.executors import main_loop, work
-from isthmus_bridge.executors.objects import awaiting, locks, running_loop, scopes, table, thrown
-from isthmus_bridge.executors.objects.limits import (
-    CLOSURES_EXAMINED_MAX,
-    LOCK_POLL_SECONDS,
-    STACK_RESERVE,
-    WAITING_CALLS_MAX,
-)
+from isthmus_bridge.executors.objects import awaiting, holds, running_loop, scopes, table, thrown
+from isthmus_bridge.executors.objects.limits import GREENLET_POLL_SECONDS, STACK_RESERVE
 from isthmus_bridge.executors.state import RestoreError
 from isthmus_bridge.runtime import finalization, output
 from isthmus_bridge.tasks import calls, endings
@@ -74,6 +70,13 @@ class _Callback:
         self.thread = threading.current_thread()
         self.greenlet: Any = sys.modules["greenlet"].getcurrent() if "greenlet" in sys.modules else None
         self.call: _Call | None = None
+        self.hold: table.Hold | None = None
+
+    def end_hold(self) -> None:
+        """Let the calls of other Swift tasks in again."""
+        holds.end(self.hold)
+        if scope := scopes.opened.get(-self.number):
+            scope.close()
 
 
 class _Stack:
@@ -92,14 +95,6 @@ class _Stack:
         with self._changed:
             self._is_over = True
             self._changed.notify_all()
-
-    def is_occupied(self) -> bool:
-        """Whether a call that has nothing to do with the waiting ones must be put off."""
-        return bool(self._calls) and (
-            len(self._calls) >= WAITING_CALLS_MAX
-            or awaiting.is_running()
-            or threading.current_thread() is not threading.main_thread()
-        )
 
     def is_in_other_greenlet(self, callback: _Callback) -> bool:
         """Whether a closure was called by a sibling of this greenlet, which could go on before this one."""
@@ -255,16 +250,17 @@ class SwiftClosure:
                     answer = _ask(callback, self._number, [*args, *kwargs.values()], list(kwargs))
                 # Before another thread can end this task, after which Swift releases the objects in it.
                 parts = answer.parts()
+                if answer.how == "threw":
+                    raise thrown.exception(*parts)
+                return parts[0]
             finally:
+                # Before another thread can begin its closure.
+                callback.end_hold()
                 stack.resume(callback)
-            if answer.how == "threw":
-                raise thrown.exception(*parts)
-            return parts[0]
         finally:
             # A request to stop may have interrupted the first try.
+            callback.end_hold()
             stack.resume(callback)
-            thrown.end_catching(callback)
-            scopes.present().go_on()
 
     def __deepcopy__(self, _memo: object = None) -> SwiftClosure:
         # As for a function. scikit-learn copies the parameters of an estimator.
@@ -283,19 +279,8 @@ held: dict[int, SwiftClosure] = {}
 
 def function(number: int, parameters: int | None, names: Sequence[str] = ()) -> SwiftClosure:
     """The closure with this number. It is the same object each time that Swift passes it."""
-    locks.install()
     held[number] = living[number] = living.get(number) or SwiftClosure(number, parameters, names)
     return held[number]
-
-
-def are_in_reach() -> bool:
-    """Whether Python's code may refer to a closure, and so could call it."""
-    # The references are those of `held` and of the argument, and the weak one is that of `living`.
-    return (
-        len(living) > min(len(held), CLOSURES_EXAMINED_MAX)
-        or max(map(sys.getrefcount, held.values()), default=0) > 2
-        or max(map(weakref.getweakrefcount, held.values()), default=0) > 1
-    )
 
 
 def _pause_greenlet() -> bool:
@@ -303,7 +288,7 @@ def _pause_greenlet() -> bool:
     concurrency = sys.modules.get("sqlalchemy.util.concurrency")
     if concurrency is None or not concurrency.in_greenlet():
         return False
-    concurrency.await_only(sys.modules["asyncio"].sleep(LOCK_POLL_SECONDS))
+    concurrency.await_only(sys.modules["asyncio"].sleep(GREENLET_POLL_SECONDS))
     return True
 
 
@@ -317,13 +302,14 @@ def _ask(callback: _Callback, closure: int, values: list[Any], names: list[str])
     # A long call may see nothing but answers, and must not pile up the arguments of its callbacks.
     table.free()
     call = stack.suspend(callback)
-    thrown.begin_catching(callback)
+    scope = scopes.ClosureScope(-callback.number)
+    callback.hold = holds.begin(scope)
     numbers = [-next(_numbers) for _ in values]
     is_main, cancel = callback.thread is threading.main_thread(), coroutine.cancel
     try:
         forms = list(map(table.keep, numbers, values))
-        block = scopes.present().number
-        question = neutral.pack([table.CALLBACK, [callback.number, closure, numbers, forms, names, block]])
+        parts = [callback.number, closure, numbers, forms, names, scope.number]
+        question = neutral.pack([table.CALLBACK, parts])
         _finish(endings.of_value(neutral.Packed(question), None, calls.NEUTRAL))
     except BaseException:
         table.released.extend(numbers)

@@ -5,18 +5,17 @@ from __future__ import annotations
 import builtins
 import operator
 import sys
-from types import BuiltinFunctionType, FunctionType, MethodType
+from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any
 
 import _isthmus
 from isthmus_bridge.base.after_import import after_import
-from isthmus_bridge.cancellation import TIMED_OUT, TaskCancelled
 from isthmus_bridge.executors.objects import (
     awaitables,
     awaiting,
     copies,
-    locks,
-    overlaps,
+    holds,
+    lookups,
     recipes,
     running_loop,
     scopes,
@@ -25,7 +24,7 @@ from isthmus_bridge.executors.objects import (
     thrown,
     verbs,
 )
-from isthmus_bridge.executors.objects.closures import Answer, are_in_reach, stack
+from isthmus_bridge.executors.objects.closures import Answer, stack
 from isthmus_bridge.executors.objects.table import EXHAUSTED, SUSPENDED, VERBS, objects, released
 from isthmus_bridge.runtime import finalization
 from isthmus_bridge.tasks.actors import resident
@@ -33,16 +32,15 @@ from isthmus_bridge.values import hints
 from isthmus_bridge.values.neutral import Packed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
 __all__ = ["PythonInterpreter", "copy_of_handle", "request"]
 
-WANTS_VALUE, HAS_PLACES, IS_NESTED, IS_ANSWER = 1, 2, 4, 8
+WANTS_VALUE, HAS_PLACES, IS_URGENT, IS_ANSWER = 1, 2, 4, 8
 OWNS_BLOCK, KEEPS_COROUTINE, IS_FOR_TAKER, TAKES_COROUTINES = 16, 32, 64, 128
 _HEAD_WORDS = 6
 _AS_IT_IS = object()
 _NO_KEYWORDS: dict[str, Any] = {}
-_PREPARING = (verbs.same, verbs.import_module, verbs.Context, verbs.resume, verbs.recover)
 
 
 class PythonInterpreter:
@@ -52,7 +50,7 @@ class PythonInterpreter:
         objects.update({table.NAMES: _Names(), VERBS: verbs})
         resident.ends_with_process = True
         finalization.tables.append(objects)
-        after_import("asyncio", running_loop.adapt)
+        after_import("asyncio", running_loop.install)
         _isthmus.keep_output(output_bytes)
 
 
@@ -88,10 +86,10 @@ def request(head: bytes, names: Any, /, *given: Any, **kwargs: Any) -> Any:
     asked = _Request(words, [names] if type(names) is str else names, given, kwargs)
     if asked.flags & IS_ANSWER:
         return stack.deliver(asked.number, Answer(asked.path[0], asked.answer))
+    if table.holds and asked.must_wait():
+        return table.LATER
     if not stack.is_used and not (asked.flags & HAS_PLACES and recipes.has_closure(given, kwargs)):
         return asked.perform()
-    if not asked.flags & IS_NESTED and stack.is_occupied():
-        return table.LATER
     return stack.run(asked.number, asked.perform)
 
 
@@ -120,9 +118,7 @@ class _Request:
         "_block",
         "_caller",
         "_kwargs",
-        "_names",
         "_target",
-        "_words",
         "flags",
         "number",
         "path",
@@ -131,13 +127,38 @@ class _Request:
     def __init__(
         self, words: list[int], names: list[str], args: Sequence[Any], kwargs: dict[str, Any]
     ) -> None:
-        self._words = words
         self.number, self.flags, self._target, self._block, self._caller, count = words[:_HEAD_WORDS]
-        released.extend(words[_HEAD_WORDS + 3 * count :])
-        self._names, self.path, self._args, self._kwargs = names[:count], names[count:], args, kwargs
+        end = _HEAD_WORDS + lookups.WORDS * count
+        released.extend(words[end:])
+        lookups.add(names[:count], words[_HEAD_WORDS:end])
+        self.path, self._args, self._kwargs = names[count:], args, kwargs
+
+    def must_wait(self) -> bool:
+        """Whether another Swift task has the interpreter to itself."""
+        holds.end_unlocked()
+        if self.flags & IS_URGENT:
+            return False
+        if self._target == VERBS and self.path == ["leave"]:
+            # It comes from outside of the block, which may never have been entered.
+            scope = scopes.opened.get(self._args[0])
+            return scope is not None and not holds.admits(scope, self._caller)
+        scope = scopes.opened.get(self._block, scopes.ROOT)
+        return not holds.admits(scope, self._caller) and not self._releases(table.holds[-1].lock)
+
+    def _releases(self, lock: Any) -> bool:
+        """Whether it calls `release` of this lock. A `defer` of Swift does that in a new task."""
+        lookup = table.unread.get(self._target)
+        if lock is None or (lookup is not None and lookup.name != "release"):
+            return False
+        function = table.find(self._target, []) if lookup else objects.get(self._target)
+        return (
+            type(function) is BuiltinFunctionType
+            and function.__self__ is lock
+            and function.__name__ == "release"
+        )
 
     def answer(self) -> Sequence[Any]:
-        self._look_up()
+        lookups.read_admitted()
         return recipes.fill(self._args, self._kwargs)[0] if self.flags & HAS_PLACES else self._args
 
     def perform(self, returned: tuple[Any, Any] | None = None) -> Any:
@@ -148,14 +169,15 @@ class _Request:
             awaiting.clean_up()
         scope = scopes.opened.get(self._block, scopes.ROOT)
         try:
-            self._look_up()
+            if table.unread:
+                lookups.read_admitted()
             if returned is not None:
                 value = scope.run(self._result, *returned)
             elif self._target == VERBS and self.path[0] == "tidy":
                 # It runs the coroutines of all scopes.
                 value = verbs.tidy(*self._args)
             else:
-                value = self._run(scope, self._call)
+                value = scope.run(self._call)
             if type(value) is awaiting.Await:
                 job = value.start(scope, self._caller, owns_block=bool(self.flags & OWNS_BLOCK))
                 value = awaiting.result(job, self.number)
@@ -171,103 +193,40 @@ class _Request:
         plain = _isthmus.pack_plain([table.VALUE, value])
         return copies.reply(value) if plain is None else Packed(plain)
 
-    def _run(self, scope: scopes.Scope, function: Callable[..., Any], *args: Any) -> Any:
-        if locks.acquired:
-            function, args = locks.run_as, (self._caller, function, *args)
-        # That of the code which waits for a closure, and on top of which this request runs.
-        below = scopes.current.get(None) and scopes.present()
-        if type(below) is scopes.CallScope:
-            below.note_variables()
-        # The body of a closure sees the context variables of the code that has called it.
-        if self.flags & (IS_NESTED | IS_ANSWER) and (below is scope or not scopes.is_main_thread()):
-            scope.go_on()
-            return function(*args)
-        return scope.run(function, *args)
-
-    def _look_up(self) -> None:
-        end = _HEAD_WORDS
-        for name in self._names:
-            number, owner, block = self._words[end : (end := end + 3)]
-            if number in objects or number in table.failures:
-                continue
-            try:
-                scope = scopes.opened.get(block, scopes.ROOT)
-                objects[number] = self._run(scope, running_loop.call, table.find, (owner, [name]), {}, False)
-            except TaskCancelled as stop:
-                if stop.reason == TIMED_OUT:
-                    # Otherwise each later call would try it again.
-                    table.failures[number] = TimeoutError(f"reading the attribute {name} took too long")
-                raise
-            except BaseException as error:
-                table.failures[number] = error
-
     def _call(self) -> Any:
         flags, args, kwargs, handles = self.flags, self._args, self._kwargs, None
         # Assigning to a class discards what Python has learned about it.
         if flags & TAKES_COROUTINES or table.Client.takes_coroutines:
             table.Client.takes_coroutines = bool(flags & TAKES_COROUTINES)
         function = table.find(self._target, self.path)
-        has_closure = stack.is_used and bool(flags & HAS_PLACES) and recipes.has_closure(args, kwargs)
         if flags & HAS_PLACES:
             args, handles = recipes.fill(args, kwargs)
         is_verb = self._target == VERBS
-        owner = function.__self__ if type(function) in (BuiltinFunctionType, MethodType) else None
-        if type(owner) in locks.OWNED and function.__name__ in locks.TAKING:
-            return locks.acquire(owner, self._caller, args, kwargs)
-        if (len(scopes.opened) > 1 or overlaps.with_modes) and not _only_prepares(function, owner):
-            overlaps.note_call()
-        if overlaps.unentered and not _only_prepares(function, owner):
-            overlaps.note_caller(self._caller)
         if (args or kwargs) and not is_verb and type(function) is not BuiltinFunctionType:
             args, kwargs = (
                 _bind_around(handles, function, args, kwargs)
                 if handles
                 else hints.bind(function, args, kwargs)
             )
-        parts = function, args, kwargs, bool(flags & OWNS_BLOCK)
-        if stack.is_used and _needs_scope(function, owner):
-            scope = scopes.CallScope(self.number, scopes.present(), has_closure=has_closure)
-            value = scope.call(running_loop.call, *parts)
-        else:
-            value = running_loop.call(*parts)
+        value = running_loop.call(function, args, kwargs, bool(flags & OWNS_BLOCK))
+        if value is True and type(function) is BuiltinFunctionType and function.__name__ in holds.TAKING:
+            holds.note_taken(function.__self__, self._caller)
         return value if is_verb else self._result(function, value)
 
     def _result(self, function: Any, value: Any) -> Any:
         flags = self.flags
-        if type(value).__name__ in overlaps.EAGER and overlaps.is_eager(type(value)):
-            overlaps.unentered[self.number] = self._caller, scopes.present()
+        if type(value).__name__ in holds.EAGER and not flags & WANTS_VALUE:
+            holds.note_result(value, self.number, self._caller)
         if not hasattr(type(value), "__await__"):
             return value
         if not awaitables.is_awaited_at_once(value, function):
-            if not flags & WANTS_VALUE and type(getattr(function, "__self__", None)) is not verbs.Context:
+            if not flags & WANTS_VALUE:
                 awaitables.watch(value, self.number)
         elif not flags & KEEPS_COROUTINE:
             return awaitables.await_result(value, self.number)
         elif flags & IS_FOR_TAKER:
             table.unused[self.number] = True
         return value
-
-
-def _only_prepares(function: Any, owner: Any) -> bool:
-    """Whether this is a request by which a task finds a lock and waits for it, or leaves a block."""
-    return (
-        type(owner) is verbs.Context
-        or any(function is one for one in _PREPARING)
-        # Generated bindings check the class of an object, and make arguments, in calls of their own.
-        or (type(function) is FunctionType and function.__module__ == "isthmus_bridge.bindings.runtime")
-    )
-
-
-def _needs_scope(function: Any, owner: Any) -> bool:
-    """Whether a call could wait for a closure, and has no scope yet that hides its state meanwhile."""
-    return (
-        type(scopes.present()) is not scopes.CallScope
-        and function is not verbs.same
-        and function is not verbs.Context
-        and type(owner) is not verbs.Context
-        and scopes.is_main_thread()
-        and are_in_reach()
-    )
 
 
 def _bind_around(

@@ -5,18 +5,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import _isthmus
 from isthmus_bridge.cancellation import coroutine
-from isthmus_bridge.executors.objects import scopes
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 
 class Loop(asyncio.SelectorEventLoop):
-    """Runs each callback with the settings of the block that it comes from."""
+    """Runs for as long as a call waits for it."""
 
     # Programs and Swift know it as a loop of asyncio.
     __module__ = "asyncio"
@@ -27,18 +26,6 @@ class Loop(asyncio.SelectorEventLoop):
         self._is_interrupted = False
         self.holders: list[None] = []
         """One for each closure that its code waits for. From a greenlet, the loop goes on meanwhile."""
-
-    def call_soon(self, *args: Any, **kwargs: Any) -> asyncio.Handle:  # type: ignore[override]
-        """Each step of a task passes here."""
-        return super().call_soon(_in_scope, *args, **kwargs)
-
-    def run_forever(self) -> None:
-        """A function that runs this loop itself has its own settings again afterwards."""
-        try:
-            super().run_forever()
-        finally:
-            if self._is_done is bool:
-                scopes.activate(scopes.present())
 
     def has_work(self) -> bool:
         """Whether anything could happen if it ran. asyncio has no public way to ask."""
@@ -103,8 +90,3 @@ class Loop(asyncio.SelectorEventLoop):
             # A thread can only be in one loop.
             with ThreadPoolExecutor(1) as thread:
                 thread.submit(self.run_forever).result()
-
-
-def _in_scope(callback: Callable[..., object], *args: Any) -> None:
-    scopes.activate(scopes.present())
-    callback(*args)

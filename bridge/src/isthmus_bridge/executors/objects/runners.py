@@ -9,12 +9,11 @@ import contextvars
 import types
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.executors.objects import overlaps, scopes
-
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Generator
     from contextvars import Context
 
+    from isthmus_bridge.executors.objects import scopes
     from isthmus_bridge.executors.objects.loops import Loop
 
 _tasks: set[asyncio.Task[None]] = set()
@@ -67,17 +66,13 @@ class Job:
         steps, self._awaitable = _awaited(self._awaitable), None
         step: Callable[[Any], Any] = steps.send
         given: Any = None
-        modes = overlaps.CoroutineModes()
         while True:
             try:
-                scopes.activate(self._scope)
-                modes.resume()
                 waits_for = (self._scope if self._variables is None else self._variables).run(step, given)
             except StopIteration as end:
                 return end.value
             finally:
                 given = None
-            modes.suspend()
             try:
                 step, given = steps.send, (yield waits_for)
             except BaseException as error:

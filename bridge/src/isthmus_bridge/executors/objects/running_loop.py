@@ -2,22 +2,19 @@
 
 `aiohttp.ClientSession()` fails without one, and `asyncio.run` or Django's queries fail with one. In Python,
 the line's place in an `async def` decides, but all lines in Swift are alike. So a call has no loop, unless it
-is in an asynchronous block, is a function of asyncio or anyio, or would end with "no running event loop".
+is in an asynchronous block, or is a function of asyncio or anyio.
 """
 
 from __future__ import annotations
 
 import contextlib
-import dis
-import functools
 import sys
 from typing import TYPE_CHECKING, Any
 
-from isthmus_bridge.executors.objects import awaiting, scopes, settings, top_level
+from isthmus_bridge.executors.objects import awaiting, scopes, top_level
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
-    from types import FrameType
 
     from isthmus_bridge.executors.objects.runners import Runner
 
@@ -45,8 +42,13 @@ def call(function: Any, args: Sequence[Any], kwargs: dict[str, Any], owns_block:
             own.close()
 
 
+def package_of(thing: Any) -> str:
+    """The top-level package of a function or class."""
+    return str(getattr(thing, "__module__", "")).partition(".")[0].lstrip("_")
+
+
 def _prepare(function: Any, owns_block: bool) -> Runner | None:
-    package = settings.package_of(function)
+    package = package_of(function)
     if len(scopes.opened) == 1 and not scopes.ROOT.runner and package not in {"asyncio", "anyio"}:
         return None
     chain = scopes.present().chain()
@@ -105,37 +107,7 @@ def explain(error: BaseException) -> None:
         error.args = (f"{text}. A Swift closure blocks the loop that calls it: {remedy}",)
 
 
-def adapt(asyncio: Any) -> None:
-    """Let `get_running_loop` give the loop to a call that nothing else could save."""
-    usual = asyncio.get_running_loop
-
-    @functools.wraps(usual)
-    def get_running_loop() -> Any:
-        if (
-            asyncio._get_running_loop() is None
-            and scopes.is_main_thread()
-            and _would_end_call(sys._getframe(1))
-        ):
-            _show(awaiting.free_loop(), None)
-        return usual()
-
-    asyncio.get_running_loop = asyncio.events.get_running_loop = get_running_loop
+def install(asyncio: Any) -> None:
+    """Otherwise `get_event_loop` would make a loop that never runs."""
     if scopes.is_main_thread():
-        # Otherwise `get_event_loop` would make a loop that never runs.
         asyncio.set_event_loop(awaiting.free_loop())
-
-
-def _would_end_call(frame: FrameType | None) -> bool:
-    """Whether no handler could catch an exception in this frame. Code that only probes for a loop has one."""
-    while frame is not None and frame.f_code is not top_level.call.__code__:
-        code: Any = dis.Bytecode(frame.f_code)
-        if sys.version_info >= (3, 11):
-            guarded = [(one.start, one.end) for one in code.exception_entries]
-        else:
-            guarded = [
-                (one.offset, one.argval) for one in code if one.opname in {"SETUP_FINALLY", "SETUP_WITH"}
-            ]
-        if any(start <= frame.f_lasti < end for start, end in guarded):
-            return False
-        frame = frame.f_back
-    return frame is not None

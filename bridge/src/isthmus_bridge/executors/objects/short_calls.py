@@ -15,10 +15,17 @@ from typing import TYPE_CHECKING, Any
 from isthmus_bridge.executors.objects import table
 from isthmus_bridge.executors.objects.awaiting import cleanups
 from isthmus_bridge.executors.objects.closures import stack
-from isthmus_bridge.executors.objects.locks import acquired
-from isthmus_bridge.executors.objects.overlaps import unentered, with_modes
 from isthmus_bridge.executors.objects.scopes import opened
-from isthmus_bridge.executors.objects.table import entered, failures, objects, released, unused, when_freed
+from isthmus_bridge.executors.objects.table import (
+    entered,
+    failures,
+    holds,
+    objects,
+    released,
+    unread,
+    unused,
+    when_freed,
+)
 from isthmus_bridge.values import hints
 from isthmus_bridge.values.hints.limits import CACHED_MAX
 
@@ -35,12 +42,10 @@ function if it takes these as they are, False if it does not, and None after the
 
 def find(words: list[int], names: Any, args: Sequence[Any]) -> Any:  # noqa: PLR0912 - calls take time
     """Do the releases and the lookup of a short request, and return its function. None for other requests."""
-    if stack.is_used or unused or failures or cleanups or acquired or len(opened) > 1:
-        return None
-    if with_modes or unentered:
+    if stack.is_used or unused or failures or cleanups or holds or unread or len(opened) > 1:
         return None
     if type(names) is str and words[5] and words[2] == words[6] and words[2] not in objects:
-        owner, name, end = objects.get(words[7]), names, 9
+        owner, name, end = objects.get(words[7]), names, 10
     elif not words[5] and not words[2] and len(names) == 2 and names[0].startswith(IMPORT):
         owner, name, end = sys.modules.get(names[0][len(IMPORT) :]), names[1], 6
     else:

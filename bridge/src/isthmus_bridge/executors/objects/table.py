@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import sys
+import threading
 from types import FunctionType, ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from isthmus_bridge.executors.objects.limits import SMALL_LENGTH_MAX
 from isthmus_bridge.values import neutral
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    from isthmus_bridge.executors.objects.scopes import Scope
 
 NAMES, VERBS = 0, 1
 objects: dict[int, Any] = {2: None, 3: False, 4: True}
@@ -31,11 +34,48 @@ unused: dict[int, bool] = {}
 when_freed: dict[int, Callable[[int], None]] = {}
 
 
+class Hold:
+    """A time in which one Swift task has the interpreter to itself; see the module `holds`."""
+
+    def __init__(self, scope: Scope | None, lock: Any, caller: int, *, pauses_loop: bool) -> None:
+        self.scope = scope
+        self.lock = lock
+        self.caller = caller
+        self.thread = threading.get_ident()
+        self.pauses_loop = pauses_loop
+        """Whether the event loop has work of others, which has to stand still."""
+        self.entries: set[int] = set()
+        """Those that were made during the hold. The others are not freed, as a finalizer may be anyone's."""
+
+
+holds: list[Hold] = []
+"""The innermost is last."""
+
+spared: list[int] = []
+"""Released numbers that wait for the end of a hold."""
+
+
+class Lookup(NamedTuple):
+    """An attribute that Swift has named."""
+
+    name: str
+    owner: int
+    scope: Scope
+    caller: int
+    read: Callable[[], None]
+
+
+unread: dict[int, Lookup] = {}
+
+
 class Client:
     """What is known about the Swift side."""
 
     takes_coroutines = False
     """Whether its present request calls a function of asyncio."""
+
+    has_unlocked = False
+    """Whether the hold of a lock has ended since it last asked. It sees the other holds end."""
 
 
 VALUE, CALLBACK = 1, 3
@@ -49,6 +89,8 @@ OPAQUE: list[Any] = []
 
 def find(number: int, path: list[str]) -> Any:
     """An object, or an attribute of it."""
+    if unread and number in unread:
+        unread[number].read()
     if failures and number in failures:
         raise failures[number]
     if unused and unused.pop(number, False) and not Client.takes_coroutines:
@@ -68,12 +110,23 @@ def free() -> None:
     released.sort(reverse=True)
     while released:
         number = released.pop()
+        if holds and (number in objects or number in when_freed):
+            if number not in holds[-1].entries:
+                spared.append(number)
+                continue
+            holds[-1].entries.remove(number)
         if number in when_freed:
             when_freed.pop(number)(number)
-        if failures or entered or unused:
-            for entries in (failures, entered, unused):
+        if failures or entered or unused or unread:
+            for entries in (failures, entered, unused, unread):
                 entries.pop(number, None)
         objects.pop(number, None)
+
+
+def note_made(number: int) -> None:
+    """This entry belongs to the present hold, if there is one."""
+    if holds:
+        holds[-1].entries.add(number)
 
 
 def keep(number: int, value: Any) -> Any:
@@ -81,6 +134,8 @@ def keep(number: int, value: Any) -> Any:
     if value is None or type(value) is bool:
         return value
     objects[number] = value
+    if holds:
+        note_made(number)
     form = form_of(value)
     return [_summary(value)] if form is OPAQUE else form
 

@@ -25,29 +25,12 @@ class SwiftError(IsthmusError):
     """By this, Swift finds the original error if Python does not catch this one."""
 
 
-_raised: dict[str, BaseException] = {}
-"""The latest exceptions of calls, by the id of their task."""
-
-_catchers: set[int] = set()
-
-
-def begin_catching(catcher: object) -> None:
-    """Keep exceptions from now on, because they may pass through Swift code and come back."""
-    _catchers.add(id(catcher))
-
-
-def end_catching(catcher: object) -> None:
-    """Undo `begin_catching`, if it was called."""
-    _catchers.discard(id(catcher))
-    if not _catchers:
-        _raised.clear()
-
-
 def remember(error: BaseException, scope: scopes.Scope) -> None:
     """The running task, a call in this scope, ends with this exception."""
     if (attempt := _isthmus.running()) is None:
         return
-    for raised in [one.raised for one in scope.chain()[:-1]] + ([_raised] if _catchers else []):
+    # It may pass through the Swift code of each block around it, and come back.
+    for raised in [block.raised for block in scope.chain()[:-1]]:
         raised[f"{attempt[0]:016x}-{attempt[1]}"] = error
         if len(raised) > RAISED_KEPT_MAX + 1:
             # The first one stays, because a task group of Swift throws that.
@@ -62,9 +45,9 @@ def exception(kind: str, *parts: Any) -> BaseException:
         made = parts[0]() if isinstance(parts[0], type) and issubclass(parts[0], BaseException) else parts[0]
         return made if isinstance(made, BaseException) else TypeError(f"{made!r} is not an exception")
     swift_type, text, callback, task = parts
-    for raised in (scopes.present().raised, _raised):
-        if task in raised:
-            return raised[task]
+    for scope in scopes.present().chain():
+        if task in scope.raised:
+            return scope.raised[task]
     error = SwiftError(text)
     error.swift_type, error.swift_callback = swift_type, callback
     return error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import inspect
 import itertools
@@ -15,7 +16,9 @@ from isthmus_bridge.executors.objects import awaitables, awaiting, blocks, closu
 
 set_attribute, delete_attribute, length, represent, text = setattr, delattr, len, repr, str
 iterate, advance, read = iteration.iterate, iteration.advance, iteration.read
-Context, resume, recover = blocks.Context, awaiting.resume, awaiting.recover
+resume, recover = awaiting.resume, awaiting.recover
+prepare, enter, leave = blocks.prepare, blocks.enter, blocks.leave
+empty_block = contextlib.ExitStack
 
 
 def import_module(name: str) -> Any:
@@ -86,11 +89,14 @@ def tidy(idle: list[int], seconds: float = 0) -> dict[str, Any]:
     for number in idle:
         closures.held.pop(number, None)
     served = closures.stack.serve_threads()
+    has_unlocked = table.Client.has_unlocked
+    table.Client.has_unlocked = False
     return {
         **(awaiting.run_loop(0 if served else seconds) if seconds else {}),
         "dropped": [number for number in idle if number not in closures.living],
         "threads": bool(closures.living) and threading.active_count() > 1,
         "served": served,
+        "unlocked": has_unlocked,
     }
 
 
