@@ -67,10 +67,9 @@ def test_the_tasks_of_a_function_join_the_folder_of_its_client(plain, tmp_path):
         assert below(client, "str(__import__('os').listdir())") == "['made']"
 
 
-def test_a_variable_that_swift_cannot_hold_is_reported(plain):
+def test_a_variable_that_swift_cannot_hold_is_refused(plain):
     odd = os.fsdecode(b"\xff")
     with isthmus.Client(plain.address, env={"MODE": odd}) as client:
         assert client.submit(eval, MODE, {}).result(DEADLINE_SECONDS) == odd
         future = client.submit(isthmus.swift("evaluateBelow"), MODE, 0)
-        assert future.result(DEADLINE_SECONDS) == ""
-        assert "without its client's files" in str(future.output)
+        assert "variables in UTF-8" in str(future.exception(DEADLINE_SECONDS))

@@ -1,5 +1,4 @@
 import Dispatch
-import Logging
 import Posix
 import TaskModel
 
@@ -91,13 +90,10 @@ enum ClientsOfTasks {
         guard let address = environmentVariable("ISTHMUS_SCHEDULER") else {
             throw IsthmusError.connection("the worker of this task does not say where its scheduler is")
         }
-        // No error, because the function may submit no Python at all.
         if let problem = code.problem {
-            Logger(label: "isthmus").warning(
-                """
-                the Python tasks of this function run without its client's files, packages and environment: \
-                give that client only names and variables in UTF-8
-                """, metadata: ["why": "\(problem)"])
+            throw IsthmusError.invalidOptions(
+                "this function cannot inherit the files, packages and environment of its caller "
+                    + "(\(problem)): give the caller's client only file names and variables in UTF-8")
         }
         return try await Client(
             ClientSettings(
