@@ -241,7 +241,8 @@ public final class Client: Sendable {
     }
 
     /// Ends the session at once. The cluster drops unfinished tasks, which end with `IsthmusError.closed`
-    /// here. The tasks of a batch go on in the cluster. A detached client first waits until they are accepted.
+    /// here. The tasks of a batch go on in the cluster. A detached client first waits until they are
+    /// accepted.
     ///
     /// An embedded cluster then finishes its jobs, batches, served messages and the tasks that ended tasks
     /// have submitted, unless the Swift task is cancelled. If some cannot end and it has no `state`, an error

@@ -185,8 +185,7 @@ final class ClientRecords: Part {
         } catch {
             try refuse(submission.sequence, error, named: functions.name(function), of: client)
             if upload != nil { client.link.write(.ended(submission.sequence)) }
-            // Other records of the frame may be kept for long.
-            return frame.dropAttachments(of: record)
+            return frame.dropAttachments(of: record)  // Other records of the frame may be kept for long.
         }
         let isPut = record.flags & Submission.isValue != 0
         let admission =
