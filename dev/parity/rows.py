@@ -91,7 +91,7 @@ ROWS: dict[str, list[Row]] = {
         Row("waiting until tasks are accepted", "Client.flush; Client.flush(timeout)", "Client.flush"),
         Row(
             "batches",
-            "Client.detached; Client.detached(name); Client.attach; Client.batches; Client.forget; Batch*; "
+            "Client.detached; Client.detached(name); Client.attach*; Client.batches; Client.forget; Batch*; "
             "UnknownBatch",
             "Client.detached; Client.detached(name); Client.attach*; Client.batches; Client.forget; Batch*",
         ),

@@ -93,8 +93,8 @@ public struct ActorRegistration<Instance: Actor>: Sendable {
     /// Lets a restarted actor go on from its last checkpoint. The scheduler keeps that until the actor ends.
     ///
     /// - Parameters:
-    ///   - calls: after so many calls, the state is saved before the caller gets its value. With 1, it is also
-    ///     saved before each item of a stream. A drain saves it when it moves the actor.
+    ///   - calls: after so many calls, the state is saved before the caller gets its value. With 1, it is
+    ///     also saved before each item of a stream. A drain saves it when it moves the actor.
     ///   - save: returns the state, of at most 8 MiB.
     ///   - restore: gets that state after the constructor has run again, and before the first call.
     public mutating func checkpoint<State: Codable & Sendable>(
