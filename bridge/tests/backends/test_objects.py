@@ -89,17 +89,19 @@ def _own_worker(engine: Engine, cluster: Cluster, monkeypatch: pytest.MonkeyPatc
 
 @pytest.mark.engines("celery")
 @pytest.mark.usefixtures("_own_worker")
-def test_what_celery_cannot_take_runs_as_a_plain_function(plain: Client, shop: Any) -> None:
+def test_what_celery_cannot_take_runs_as_a_plain_function_only_on_request(plain: Client, shop: Any) -> None:
     for view in (plain.options(cache=True), plain.options(concurrency=2, mode="thread")):
-        with pytest.warns(RuntimeWarning, match="only the body .* cache and concurrency"):
-            assert view.submit(shop.add, 1, 2).result(SECONDS) == 3
-    with pytest.warns(RuntimeWarning, match="only the body .* ignore_result"):
-        assert list(plain.map(shop.add.s(1).set(ignore_result=True), [2, 3])) == [3, 4]
+        with pytest.raises(ValueError, match=r"cannot go to Celery.*cache and concurrency"):
+            view.submit(shop.add, 1, 2).result(SECONDS)
+        assert view.options(backend="native").submit(shop.add, 1, 2).result(SECONDS) == 3
+    native = plain.options(backend="native")
+    assert list(native.map(shop.add.s(1).set(ignore_result=True), [2, 3])) == [3, 4]
     for function in (shop.mute, shop.mute.s(), partial(shop.mute)):
-        with pytest.warns(RuntimeWarning, match="only the body .* ignore_result"):
-            assert plain.submit(function).result(SECONDS) == shop.mute()
-    with pytest.warns(RuntimeWarning, match="only the body .* ignore_result"):
-        assert plain.compute(dask.delayed(shop.mute)()).result(SECONDS) == shop.mute()
+        with pytest.raises(ValueError, match=r"cannot go to Celery.*ignore_result"):
+            plain.submit(function).result(SECONDS)
+        assert native.submit(function).result(SECONDS) == shop.mute()
+    with pytest.raises(ValueError, match=r"cannot go to Celery.*ignore_result"):
+        plain.compute(dask.delayed(shop.mute)()).result(SECONDS)
 
 
 @pytest.mark.engines("celery")
@@ -145,13 +147,14 @@ def test_a_canvas_fails_with_the_reason(plain: Client, shop: Any, tmp_path: Path
 
 
 @pytest.mark.engines("celery")
-def test_without_celery_the_bodies_run_with_a_warning(shop: Any) -> None:
+def test_without_celery_the_bodies_run_only_on_request(shop: Any) -> None:
     with isthmus.Client(slots=1) as alone:
+        native = alone.options(backend="native")
         for function in (shop.add.s(2) | shop.add.s(4), shop.add.s(6), partial(shop.add, 6)):
-            with pytest.warns(RuntimeWarning, match="only the body .* Celery is no backend"):
-                assert alone.submit(function, 1).result(SECONDS) == 7
-        with pytest.warns(RuntimeWarning, match="shop.add"):
-            assert list(alone.map(shop.add, [1, 2], [3, 4])) == [4, 6]
+            with pytest.raises(ValueError, match="Celery is no backend"):
+                alone.submit(function, 1).result(SECONDS)
+            assert native.submit(function, 1).result(SECONDS) == 7
+        assert list(native.map(shop.add, [1, 2], [3, 4])) == [4, 6]
 
 
 @pytest.mark.engines("ray", "native")

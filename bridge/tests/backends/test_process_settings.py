@@ -120,7 +120,7 @@ def calls_that_may_have_seen_a_change_are_moved(folder):
 def a_call_that_cannot_move_keeps_its_change_until_it_ends(folder):
     before = look()
     with meanwhile(lambda: wander(folder), look, can_move=False) as changer:
-        assert call(int, can_move=False) == 0
+        assert "may have seen the environment" in str(call(int, can_move=False))
     assert changer.result()[:4] == ([folder, None], folder, 0o57, 1)
     assert call(look) == before
 

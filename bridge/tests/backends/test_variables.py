@@ -101,25 +101,17 @@ def test_the_tasks_that_a_call_starts_on_ray_have_its_env(with_env, folder):
     def nested():
         import ray
 
-        names = ray.remote(num_cpus=0)(lambda: (*read(folder)[:2], os.environ["PATH"].split(":")[0]))
+        names = ray.remote(num_cpus=0)(lambda: (*read(folder)[:2], *map(os.getenv, ("PATH", "PYTHONHOME"))))
         return ray.get(names.remote())
 
     value = "pa$$word of ${HOME} and $HOME"
-    view = with_env(DATABASE=value, PATH="/nowhere")
-    assert view.submit(nested).result(SECONDS) == (value, value, "/nowhere")
-    assert view.submit(os.getenv, "PATH").result(SECONDS) == "/nowhere"
-
-
-@pytest.mark.engines("ray")
-def test_a_client_is_told_which_variables_the_tasks_that_a_call_starts_on_ray_lack(with_env, log):
-    assert with_env(DATABASE="production").submit(abs, -1).result(SECONDS) == 1
-    assert "env" not in log.text
-    view = with_env(DATABASE="production", PYTHONHASHSEED="1", RAY_SHOP="2", TPU_VISIBLE_CHIPS="3")
-    assert [view.submit(os.getenv, name).result(SECONDS) for name in ("PYTHONHASHSEED", "RAY_SHOP")] == [
-        "1",
+    # Python could not start with the last.
+    view = with_env(DATABASE=value, PATH="/nowhere", RAY_SHOP="2", PYTHONHOME="/nowhere")
+    assert view.submit(nested).result(SECONDS) == (value, value, "/nowhere", "/nowhere")
+    assert [view.submit(os.getenv, name).result(SECONDS) for name in ("PATH", "RAY_SHOP")] == [
+        "/nowhere",
         "2",
     ]
-    assert log.text.count("do not get PYTHONHASHSEED, RAY_SHOP, TPU_VISIBLE_CHIPS from the env") == 1
 
 
 @pytest.mark.engines("celery")
@@ -131,8 +123,8 @@ def test_a_client_is_told_that_tasks_of_celery_lack_its_env(with_env, log):
     assert with_env().submit(add, 1, 2).result(SECONDS) == 3
     assert "env" not in log.text
     view = with_env(DATABASE="production")
-    assert view.submit(add, 1, 2).result(SECONDS) == 3
-    assert "a registered Celery task does not get the env of its client" in log.text
+    with pytest.raises(ValueError, match="cannot get the env of its client"):
+        view.submit(add, 1, 2).result(SECONDS)
     view.submit(nested).result(SECONDS)
     assert "tasks that a call sends to Celery itself do not get the env" in log.text
 
@@ -200,23 +192,24 @@ def test_a_plain_function_with_a_gpu_ends_its_worker_of_ray(client):
 
 
 @pytest.mark.engines("dask")
-def test_a_driver_does_not_override_the_gpu_of_a_worker_of_dask(client, cluster, log):
+def test_a_driver_does_not_override_the_gpu_of_a_worker_of_dask(client, cluster):
     def drive():
-        import dask
         import distributed
 
-        found = [dask.delayed(os.getenv)("CUDA_VISIBLE_DEVICES").compute()]
-        os.environ["CUDA_VISIBLE_DEVICES"] = "2,3"
-        found.append(dask.delayed(os.getenv)("CUDA_VISIBLE_DEVICES").compute())
-        with distributed.Client() as own:
-            return [*found, own.submit(os.getenv, "CUDA_VISIBLE_DEVICES").result()]
+        found = []
+        for selection in ("0,1", "", "2,3"):
+            os.environ["CUDA_VISIBLE_DEVICES"] = selection
+            with distributed.Client() as own:
+                future = own.submit(os.getenv, "CUDA_VISIBLE_DEVICES", pure=False)
+                found.append(str(future.exception() or future.result()).partition(", but")[0])
+        return found
 
     with isthmus.Client(cluster.address) as other:
-        assert other.options(drives="dask").submit(drive).result(SECONDS) == ["0"] * 3
-        eventually(lambda: "see the GPUs that their worker of Dask was started with" in log.text, "it warns")
+        found = other.options(drives="dask").submit(drive).result(SECONDS)
+    assert found == ["0", "", "this driver sets CUDA_VISIBLE_DEVICES=2,3"]
 
 
-def test_a_call_that_meets_the_change_of_another_has_a_warning():
+def test_a_call_that_meets_the_change_of_another_fails():
     first, second = (EngineCall((1, number, 1), is_repeated=False) for number in (1, 2))
     keeper = type(process_settings.keeper)()
 
@@ -230,8 +223,8 @@ def test_a_call_that_meets_the_change_of_another_has_a_warning():
         (thread := threading.Thread(target=beside)).start()
         thread.join()
         keeper.end(threading.get_ident())
-    assert (first.warning, "DATABASE" in os.environ) == ("", False)
-    assert "may have seen the environment" in second.warning
+    assert (first.error, "DATABASE" in os.environ) == ("", False)
+    assert "may have seen the environment" in second.error
 
 
 @pytest.mark.engines("celery")

@@ -1,6 +1,7 @@
 """Tasks, actors and commands that drive Ray and Celery. What holds for all engines is tested with Celery."""
 
 import os
+import secrets
 import signal
 import sys
 import time
@@ -11,6 +12,7 @@ from backend_engines import SECONDS
 from backend_tasks import started
 from kit.cluster import eventually, is_alive, temporary_cluster
 from kit.needs import require
+from leaks import assert_hidden, command_lines
 
 import isthmus
 
@@ -104,6 +106,25 @@ def test_nothing_is_imported_before_the_program(driving, engine):
     assert driving.submit(command).result(SECONDS).stdout == "\n"
 
 
+ON_WORKERS = {
+    "celery": "import os; print(os.getenv('API_KEY'))",
+    "dask": "import distributed, os; print(distributed.Client().submit(os.getenv, 'API_KEY').result())",
+    "ray": "import os, ray; print(ray.get(ray.remote(lambda: os.getenv('API_KEY')).remote()))",
+}
+
+
+@pytest.mark.engines("celery", "dask", "ray")
+def test_a_key_in_env_reaches_tasks_and_drivers_but_no_command_line_or_file(driving, engine):
+    key = secrets.token_hex(16)
+    script = isthmus.command("python", "-c", ON_WORKERS[engine.name], text=True)
+    with command_lines() as lines, isthmus.Client(driving.client.address, env={"API_KEY": key}) as own:
+        on_engine = own.options(backend=engine.name, fallback=False)
+        assert on_engine.submit(os.getenv, "API_KEY").result(SECONDS) == key
+        assert isinstance(on_engine.submit(int, "x").exception(SECONDS), ValueError)
+        assert own.options(drives=engine.name).submit(script).result(SECONDS).stdout == f"{key}\n"
+    assert_hidden(key, lines, engine)
+
+
 @celery_only
 def test_a_program_chooses_its_settings_before_the_app_is_loaded(driving, engine):
     script = (
@@ -113,6 +134,18 @@ def test_a_program_chooses_its_settings_before_the_app_is_loaded(driving, engine
     )
     done = driving.submit(isthmus.command("python", "-c", script, engine.module, text=True))
     assert done.result(SECONDS).stdout == "staging 3\n"
+
+
+@celery_only
+def test_an_app_of_the_program_uses_the_broker_that_it_names(driving, engine):
+    def send(broker):
+        import celery
+        import redis
+
+        celery.Celery(broker=broker).send_task("shop.add", (1, 2))
+        return redis.Redis.from_url(broker).llen("celery")
+
+    assert driving.submit(send, f"redis://127.0.0.1:{engine.port}/5").result(SECONDS) == 1
 
 
 @celery_only
@@ -216,20 +249,19 @@ def test_a_script_of_ray_runs_unchanged(driving):
 
 
 @ray_only
-def test_a_job_with_an_image_has_no_files(driving):
+def test_a_job_with_an_image_gets_only_the_variables_that_its_program_passes(driving):
     def drive():
-        import warnings
-
         import ray
 
-        with warnings.catch_warnings(record=True) as told:
-            ray.init(runtime_env={"image_uri": "localhost/none"})
-        return dict(ray.get_runtime_context().runtime_env), [str(one.message) for one in told]
+        image = {"image_uri": "localhost/none"}
+        with pytest.raises(ValueError, match="cannot get REGION from the client's env"):
+            ray.init(runtime_env=image)
+        ray.init(runtime_env=image | {"env_vars": {"REGION": "us"}})
+        return dict(ray.get_runtime_context().runtime_env)
 
-    environment, told = driving.submit(drive).result(SECONDS)
+    environment = driving.submit(drive).result(SECONDS)
     assert environment["image_uri"] == "localhost/none"
-    assert environment["env_vars"]["REGION"] == "eu"
-    assert any("no files beside an image" in one for one in told)
+    assert environment["env_vars"] == {"REGION": "us"}
 
 
 @ray_only

@@ -6,7 +6,6 @@ import json
 import os
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -95,19 +94,6 @@ def test_the_callers_of_an_actor_are_told_of_its_files(driving, tmp_path, caplog
 
 
 @celery_only
-def test_the_client_is_told_of_a_python_that_is_not_redirected(driving, caplog):
-    def drive():
-        from isthmus_bridge.drivers import unadapted
-
-        with subprocess.Popen(["python", "-Ic", "import sys; sys.stdin.read()"], stdin=subprocess.PIPE):
-            while not unadapted.found:
-                time.sleep(0.01)
-
-    driving.submit(drive).result(SECONDS)
-    eventually(lambda: "If that process uses Celery, start it without -I" in caplog.text, "the warning")
-
-
-@celery_only
 def test_private_files_stay_private_and_those_beside_the_folder_are_named(driving, tmp_path):
     script = "import os; os.mkdir('../results'); os.open(os.environ['PWD'] + '/token', os.O_CREAT, 0o600)"
     future = driving.submit(isthmus.command("python", "-c", script))
@@ -128,18 +114,20 @@ def test_a_driver_without_changes_is_not_warned_of(driving, tmp_path):
 
 
 TASKS = """
-import json, os, pathlib, ray
+import json, os, pathlib, sys, ray
 
 os.environ |= {"REGION": "north", "NEW": "$$ ${"}
 del os.environ["HOME"]
-ray.init(resources={"database": 1}, num_cpus=64)
+os.environ |= {"OWN": "of the driver", "PYTHONHASHSEED": "0"}
+ray.init(num_cpus=64, num_gpus=1, resources={"licence": 1})
 pathlib.Path("late.txt").write_text("late")
 
 @ray.remote
 def look():
     import extra, tax
     pathlib.Path("out.csv").write_text(f"{extra.NAME} {tax.TAX} {pathlib.Path('late.txt').read_text()}")
-    return [os.environ.get(name) for name in ("REGION", "NEW", "HOME", "LETTER", "OF_COMMAND")]
+    names = "REGION", "NEW", "HOME", "LETTER", "OF_COMMAND", "OWN"
+    return [*map(os.getenv, names), sys.flags.hash_randomization]
 
 def failure(wait):
     try:
@@ -147,8 +135,8 @@ def failure(wait):
     except RuntimeError as error:
         return str(error).partition(",")[0]
 
-seen = ray.get(look.options(runtime_env={"env_vars": {"PYTHONPATH": "lib"}}).remote())
-needy = look.options(resources={"database": 1}).remote()
+seen = ray.get(look.options(runtime_env={"env_vars": {"PYTHONPATH": "lib", "OWN": "own"}}).remote())
+needy = look.options(num_cpus=3).remote()
 failures = [failure(lambda: ray.get(needy))]
 ray.cancel(needy)
 group = ray.util.placement_group([{"CPU": 1}] * 8)
@@ -161,9 +149,9 @@ print(json.dumps([seen, pathlib.Path("out.csv").read_text(), *failures, failed])
 @ray_only
 def test_tasks_of_ray_have_the_folder_and_variables_and_do_not_wait_for_declared_resources(driving):
     assert run(driving, TASKS, env={"OF_COMMAND": "yes"}) == [
-        ["north", "$$ ${", None, "Dear ${NAME} in $HOME", "yes"],
+        ["north", "$$ ${", None, "Dear ${NAME} in $HOME", "yes", "own", 0],
         "extra 19 late",
-        "Ray waits for database=1",
+        "Ray waits for CPU=3",
         "Ray waits for CPU=8",
     ]
 
@@ -181,9 +169,9 @@ class Errors:
         return getattr(sys.__stderr__, name)
 
 async def work():
-    await ray.remote(resources={"tape": 1})(lambda: 1).remote()
+    await ray.remote(num_cpus=3)(lambda: 1).remote()
 
-ray.init(resources={"tape": 1})
+ray.init(num_cpus=3)
 loop = asyncio.new_event_loop()
 waiting = loop.create_task(work())
 sys.stderr = Errors()
@@ -195,30 +183,39 @@ print("[]")
 @ray_only
 def test_a_driver_that_awaits_a_declared_resource_warns(driving, caplog):
     run(driving, AWAITING)
-    words = "this driver may wait for ever: Ray waits for tape=1"
+    words = "this driver may wait for ever: Ray waits for CPU=3"
     eventually(lambda: words in caplog.text, "the client warns")
 
 
 DEVICES = """
-import json, os, warnings, ray
+import json, os, socket, ray
 
-os.environ["CUDA_VISIBLE_DEVICES"] = "2,3"
-with warnings.catch_warnings(record=True) as caught:
-    ray.init()
-is_told = any("applies only to this driver" in str(one.message) for one in caught)
+server = socket.create_server(("127.0.0.1", 0))
 
-@ray.remote
-class Actor:
-    def listed(self):
-        return os.environ.get("CUDA_VISIBLE_DEVICES", "")
+def attempt(selection, **settings):
+    os.environ["CUDA_VISIBLE_DEVICES"] = selection
+    try:
+        with ray.init(**settings):
+            return ray.get(ray.remote(num_gpus=1)(lambda: os.getenv("CUDA_VISIBLE_DEVICES")).remote())
+    except ValueError as error:
+        return str(error).partition(", but")[0].removesuffix(f":{server.getsockname()[1]}")
 
-print(json.dumps([ray.get(Actor.remote().listed.remote()), is_told]))
+print(json.dumps([
+    attempt("2,3"), attempt("1,0"), attempt("0", num_gpus=2), attempt("0", resources={"tape": 1}),
+    attempt("0", address=f"ray://127.0.0.1:{server.getsockname()[1]}"),
+]))
 """
 
 
 @ray_only
-def test_actors_of_ray_do_not_get_the_devices_of_their_driver(driving):
-    assert run(driving, DEVICES) == ["", True]
+def test_a_driver_gets_the_devices_and_the_cluster_that_it_names_or_an_error(driving):
+    assert run(driving, DEVICES) == [
+        "this driver sets CUDA_VISIBLE_DEVICES=2,3",
+        "0",
+        "ray.init declares GPU=2",
+        "ray.init declares tape=1",
+        "this program names the Ray at ray://127.0.0.1",
+    ]
 
 
 # Ray Serve works like this: the actor of the first job makes the replicas of all later ones.
@@ -310,14 +307,15 @@ os.chdir(f"{root}/working_dir/app")
 sys.path.append(shipped.modules)
 os.environ |= {current.SHIPPED: json.dumps(shipped), current.NOTES: "name", current.INHERITED: "{}"}
 open("early.txt", "w").close()
-archive = ray_job.runtime_env({}, sys.argv[1], has_one_machine=False)["working_dir"]
+given = {"env_vars": {"REGION": "north"}}
+archive = ray_job.runtime_env(given, sys.argv[1], "", has_one_machine=False)["working_dir"]
 shutil.unpack_archive(archive, f"{sys.argv[1]}/copy")
 shutil.rmtree(root)
 """
 
 
 def test_a_worker_without_the_folder_of_its_driver_works_in_the_copy(tmp_path):
-    environment = {"PATH": os.defpath, "ISTHMUS_CODE_DIR": str(tmp_path / "code"), "REGION": "north"}
+    environment = {"PATH": os.defpath, "ISTHMUS_CODE_DIR": str(tmp_path / "code")}
     subprocess.run([sys.executable, "-c", REMOTE_WORKER, tmp_path], env=environment, check=True)
     copy = tmp_path / "copy"
     script = "import os, tax, units; print(tax.TAX, os.environ['REGION'], os.path.exists('early.txt'))"

@@ -32,7 +32,6 @@ _SENT = {
     "engines": "",
     "engines/celery": "calls own_process",
     "engines/dask": "own_process p2p private_names settings shuffle whole_graphs writes",
-    "engines/dask/driver": "targets",
     "engines/ray": "calls private_names references",
 }
 """The modules that calls need, by their folders. A star does not include the folders inside.

@@ -32,9 +32,9 @@ _LIMIT = (
     "a call has changed the environment, the working directory or another setting of a process that runs "
     f"several calls at once. That {ONLY_NATIVE}"
 )
-_WARNING = (
-    "a call may have seen the environment, the working directory or another setting as a different call in "
-    "its process has changed it. Run calls that change these on single-threaded workers of the engine, or "
+_ERROR = (
+    "this call may have seen the environment, the working directory or another setting as a different call "
+    "in its process has changed it. Run calls that change these on single-threaded workers of the engine, or "
     "on the workers of Isthmus"
 )
 _EVENTS = frozenset({"os.chdir", "os.putenv", "os.unsetenv"})
@@ -160,7 +160,7 @@ class _Keeper:
                 sys.addaudithook(self._on_event)
             if self._is_spoilt:
                 call.limit = _LIMIT
-                call.warning = _WARNING
+                call.error = _ERROR
 
     def end(self, thread: int) -> None:
         """The call of this thread, if it has one, has ended or is abandoned."""
@@ -210,7 +210,7 @@ class _Keeper:
         for call in self._calls.values():
             call.limit = call.limit or _LIMIT
             if len(self._calls) > 1:
-                call.warning = _WARNING
+                call.error = _ERROR
 
     def _on_event(self, event: str, _arguments: tuple[Any, ...]) -> None:
         # In a forked child, the lock may be held for ever.

@@ -161,7 +161,6 @@ def run(
     replies: Sequence[Packed] = (),
     process: Callable[[dict[str, str]], own_processes.Process] = own_processes.Child,
     uses_gpus: bool = False,
-    warning: str = "",
 ) -> Packed:
     """Run the calls of a `task`. Returns a `Result` for each, or None for one that was not started.
 
@@ -169,7 +168,7 @@ def run(
     says that this process runs one call at a time, which is always true on the main thread. `given` contains
     the values of `references`. `replies` are earlier ones that contain values for these calls; see `kept`.
     `process` makes a process for the calls of a client with an `env`. Calls that have `uses_gpus` always get
-    one, because only the end of a process frees a GPU. The client logs `warning` with the value of a call.
+    one, because only the end of a process frees a GPU.
     """
     head, functions, work = unpack(packed)
     if uses_gpus:
@@ -180,7 +179,6 @@ def run(
         found = [unpack(reply) for reply in replies]
         work = [one._replace(values=tuple(kept.find(value, found) for value in one.values)) for one in work]
     here = _Run(head, functions, work, given)
-    here.warning = warning
     _runs[name] = here
     if ask is not None:
         here.order = ask(name)
@@ -243,7 +241,6 @@ class _Run:
         self.functions = functions
         self.work = work
         self.given = given
-        self.warning = ""
         self.results: list[Result | None] = [None] * len(work)
         self.current = -1
         """The index of the running call; -1 between calls."""
@@ -318,7 +315,6 @@ class _Run:
             if index in self.order.waiting:
                 continue
             here = engine_calls.EngineCall(work.attempt, is_repeated=work.can_move and work.is_idempotent)
-            here.warning = self.warning
             try:
                 keeper.begin(here, is_alone=is_alone)
                 self.started = time.monotonic()
@@ -453,6 +449,8 @@ def _with_metrics(result: Result) -> Result:
 
 
 def _with_limit(result: Result, here: engine_calls.EngineCall) -> Result:
+    if here.error and result.status == base.VALUE:
+        result = _failed(engine_calls.LimitError(here.error))
     if here.warning and result.status == base.VALUE:
         result = result._replace(detail=guests.WARNING + here.warning)
     if not here.limit or result.status in (base.CANCELLED, base.TIMED_OUT):

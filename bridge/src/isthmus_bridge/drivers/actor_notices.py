@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 
-from isthmus_bridge.drivers import limits, unadapted, written
+from isthmus_bridge.drivers import limits, written
 from isthmus_bridge.runtime import guests
 
 __all__ = ["ActorNotices"]
@@ -30,5 +30,4 @@ class ActorNotices:
             with contextlib.suppress(OSError):
                 self._changes = written.notice(self.root, self.task).removeprefix(written.NOTICE).rstrip()
             self._spent += time.monotonic() - now
-        texts = [text for text in (self._changes, *unadapted.found) if text]
-        return f"{guests.WARNING}this driver {'. It '.join(texts)}" if texts else ""
+        return self._changes and f"{guests.WARNING}this driver {self._changes}"

@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import _isthmus
 from isthmus_bridge.base import client_features
-from isthmus_bridge.drivers import current, limits, notes, run_folder, unadapted, written
+from isthmus_bridge.drivers import current, limits, notes, run_folder, written
 from isthmus_bridge.drivers.actor_notices import ActorNotices
 from isthmus_bridge.drivers.program import Program
 from isthmus_bridge.executors import main_loop, state
@@ -74,7 +74,6 @@ class DriverExecutor(main_loop.Executor):
             _await_clean_up()
             _prepare_environment(self._notes)
             script_relay.start()
-            unadapted.watch()
             _announce()
             self._notices = ActorNotices(tenants.folder, _task()[0])
             if _isthmus.run_command(_CommandNotes(self._notes)):
@@ -176,8 +175,6 @@ def _announce() -> None:
 
 def _report(task: str) -> None:
     """Write what clients show of a driver that has ended."""
-    for warning in unadapted.found:
-        _tell(f"{written.NOTICE}{warning}\n")
     try:
         _tell(written.notice(tenants.folder, task) if tenants.folder else "")
     except OSError as error:

@@ -9,8 +9,6 @@ SLOTS: Final = 8
 SLOTS_VARIABLE: Final = "ISTHMUS_DRIVER_SLOTS"
 LOOK_SECONDS: Final = 0.2
 """How soon the start or the end of a driver is noticed."""
-PROCESS_LOOK_SECONDS: Final = 0.1
-"""How often the processes of a driver are examined. Importing and using an engine's library takes longer."""
 FOLDER_LOOK_SECONDS: Final = 1.0
 FOLDER_LOOK_SHARE: Final = 0.02
 """An actor looks for changed files after each call, for those seconds in all plus this share of its life."""

@@ -14,7 +14,7 @@ import subprocess
 import sys
 from typing import IO, TYPE_CHECKING, NamedTuple
 
-from isthmus_bridge.drivers import limits, notes, run_folder, unadapted, written
+from isthmus_bridge.drivers import limits, notes, run_folder, written
 from isthmus_bridge.runtime.shipping.sessions import tenants
 
 if TYPE_CHECKING:
@@ -63,8 +63,6 @@ class Program:
         self._note_end()
         seconds = 0 if self._has_ended else limits.EXCHANGE_SECONDS
         output: list[tuple[int, bytes]] = []
-        if unadapted.found:
-            output.append((2, f"{written.NOTICE}{unadapted.found.pop()}\n".encode(errors="backslashreplace")))
         room, may_take_more = limits.PIECE_BYTES, False
         while room > 0:
             writing = [self._stdin] if self._input else []

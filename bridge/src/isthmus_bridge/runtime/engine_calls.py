@@ -38,13 +38,15 @@ class _Moved(BaseException):
 class EngineCall:
     """A context manager around one call. `is_repeated` says whether it can start again on another backend."""
 
-    __slots__ = ("_pid", "_thread", "_token", "attempt", "is_repeated", "limit", "warning")
+    __slots__ = ("_pid", "_thread", "_token", "attempt", "error", "is_repeated", "limit", "warning")
 
     def __init__(self, attempt: tuple[int, int, int], *, is_repeated: bool) -> None:
         self.attempt = attempt
         self.is_repeated = is_repeated
         self.limit = ""
         """What the call has asked for in vain. It is noted here because the task may catch any exception."""
+        self.error = ""
+        """Why its value may be wrong. It then fails instead."""
         self.warning = ""
         """What its client logs with its value."""
 

@@ -1,4 +1,4 @@
-"""A driver is told of writes to a worker's copy of its folder, also if Python does not make them."""
+"""A write to a worker's copy of a driver's folder is an error, also if Python does not make it."""
 
 import subprocess
 import sys
@@ -12,11 +12,10 @@ copies = Copies([os.getcwd()])
 sys.dont_write_bytecode = False
 import rates
 open("rates.py").read()
-copies.look()
-print("so far only read", file=sys.stderr)
-for _ in range(2):
-    {write}
-    copies.look()
+copies.check()
+print("so far only read")
+{write}
+copies.check()
 """
 
 
@@ -29,11 +28,10 @@ for _ in range(2):
         "os.makedirs('out/new', exist_ok=True)",
     ],
 )
-def test_the_first_write_is_reported(tmp_path, write):
+def test_the_first_write_fails(tmp_path, write):
     (tmp_path / "inner").mkdir()
     (tmp_path / "rates.py").touch()
     command = [sys.executable, "-c", PROGRAM.format(write=write)]
-    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True)
-    first, warning = done.stderr.splitlines()
-    assert first == "so far only read"
-    assert warning.startswith("isthmus: this driver does not see that a task writes out to")
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.stdout == "so far only read\n"
+    assert "PermissionError: a task has written out to" in done.stderr

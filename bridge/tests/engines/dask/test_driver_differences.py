@@ -1,6 +1,9 @@
 """Where a driver's cluster differs from what its program expects, the program gets the same, or is told."""
 
+import json
 import logging
+import subprocess
+import sys
 import time
 
 import distributed
@@ -12,18 +15,17 @@ import isthmus
 pytestmark = pytest.mark.xdist_group("dask-drivers")
 
 WITHOUT_CLIENT = """
-import dask, dask.array as da, numpy, scipy.sparse
-for target in (numpy.zeros((2, 2)), scipy.sparse.lil_array((2, 2))):
-    try:
-        da.store(da.ones((2, 2), chunks=1) + 1, target)
-    except ValueError as error:
-        print(str(error).partition(" in the memory")[0])
-    with dask.config.set(scheduler="threads"):
-        da.store(da.ones((2, 2), chunks=1), target)
-    print(target.sum())
-print(da.store(da.ones(2, chunks=1), numpy.zeros(2), return_stored=True).sum().compute())
-da.store(da.ones(2, chunks=1), type("Sink", (), {"__setitem__": lambda *_: None})())
+import dask, dask.array as da, distributed, numpy
+found, target = [], numpy.zeros(2)
+dask.compute([dask.delayed(lambda number: found.append(number))(number) for number in range(3)])
+da.store(da.ones(2, chunks=1), target)
+print(sorted(found), target.sum())
+try:
+    distributed.get_client()
+except ValueError as error:
+    print(error)
 """
+PLACE = {"n_workers": 1, "host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"}
 
 
 @pytest.fixture(scope="module")
@@ -32,17 +34,34 @@ def driving():
         yield client.options(drives="dask", timeout=2 * SECONDS)
 
 
-def test_a_program_without_a_client_is_told_once_and_loses_no_store(driving):
+def test_a_program_without_a_client_prints_the_same_as_by_itself(driving):
     done = driving.submit(isthmus.command("python", "-c", WITHOUT_CLIENT, text=True)).result()
-    assert done.stdout.splitlines() == [
-        *("dask.array.store cannot fill an array", "4.0"),
-        *("dask.array.store cannot fill this lil_array", "4.0"),
-        "2.0",
-    ]
-    assert "Only the array that it returns has the values" in done.stderr
-    assert done.stderr.count("writes to copies of this Sink") == 1
-    assert done.stderr.count("isthmus: this driver has made no Client") == 1
-    assert "DASK_SCHEDULER=threads" in done.stderr
+    assert done.stdout == subprocess.check_output([sys.executable, "-c", WITHOUT_CLIENT], text=True)
+    assert done.stdout.startswith("[0, 1, 2] 2.0\n")
+    assert done.stderr == ""
+
+
+def test_a_program_reaches_the_cluster_that_it_names_or_makes(driving, tmp_path):
+    def drive(address, file):
+        import dask
+
+        def reached(client):
+            with client:
+                assert client.submit(abs, -1).result() == 1
+                return client.scheduler.address.partition("://")[0], client.scheduler.address == address
+
+        found = [reached(distributed.Client(address)), reached(distributed.Client(scheduler_file=file))]
+        with dask.config.set(scheduler_address=address):
+            found.append(reached(distributed.Client()))
+        with distributed.LocalCluster(**PLACE | {"n_workers": 3}, processes=False) as own:
+            found.append(len(own.workers))
+            found.append(reached(distributed.Client(own)))
+        return [*found, reached(distributed.Client(**PLACE, processes=False, protocol="inproc"))]
+
+    with distributed.LocalCluster(**PLACE, processes=False, protocol="tcp") as other:
+        (file := tmp_path / "scheduler.json").write_text(json.dumps({"address": other.scheduler_address}))
+        found = driving.submit(drive, other.scheduler_address, str(file)).result()
+    assert found == [*[("tcp", True)] * 3, 3, *[("inproc", False)] * 2]
 
 
 def test_a_resource_that_only_the_program_declares_is_named(driving):
@@ -55,7 +74,7 @@ def test_a_resource_that_only_the_program_declares_is_named(driving):
             except RuntimeError as error:
                 return str(error).partition(", but")[0]
 
-        with distributed.LocalCluster(resources={"GPU": 2}) as cluster, cluster.get_client() as client:
+        with distributed.Client(resources={"GPU": 2}) as client:
             found = [problem(client.submit(abs, -1, resources={"GPU": 1}).result)]
             found.append(client.submit(abs, -2).result())
         with dask.config.set({"distributed.worker.resources.licence": 1}), distributed.Client():
@@ -101,5 +120,5 @@ def test_plugins_and_logs_see_what_they_see_on_a_local_cluster(driving):
             return noted, [level for level, line in logs if line.endswith("opened 5%")]
 
     expected = [("bad", "error", "KeyError('none')"), ("good", "memory", 1)], ["INFO"]
-    assert drive({"n_workers": 1, "host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"}) == expected
+    assert drive(PLACE) == expected
     assert driving.submit(drive, {}).result() == expected

@@ -104,7 +104,7 @@ def test_a_script_with_futures_runs_unchanged(plain, bring, tmp_path):
     script = isthmus.command("python", "inner/search.py", text=True)
     done = bring(working_dir=tmp_path).submit(script).result(2 * SECONDS)
     assert done.stdout.index("trying 7\n") < done.stdout.index("lowest at 7")
-    assert "Client ignores n_workers, processes" in done.stderr
+    assert "Client ignores n_workers" in done.stderr
     assert "shutdown only closes this client" in done.stderr
     assert "isthmus:" not in done.stderr
     assert_nothing_stays(plain)
@@ -119,12 +119,11 @@ def test_each_way_to_a_client_reaches_the_engine(plain):
             return await client.submit(where)
 
     def drive():
-        with dask.config.set(scheduler="sync"):
-            assert dask.delayed(os.getpid)().compute() == os.getpid()
-        found = [dask.delayed(where)().compute(), asyncio.run(asynchronously())]
-        assert distributed.get_client() is distributed.default_client()
-        with warnings.catch_warnings(record=True) as told, distributed.LocalCluster(n_workers=9) as cluster:
-            for client in (cluster.get_client(), distributed.Client("127.0.0.1:1")):
+        found = [asyncio.run(asynchronously())]
+        with warnings.catch_warnings(record=True) as told, distributed.Client(n_workers=9) as first:
+            found.append(dask.delayed(where)().compute())
+            assert dask.delayed(os.getpid)().compute(scheduler="threads") == os.getpid()
+            for client in (distributed.Client(first.cluster), distributed.Client(first.scheduler.address)):
                 future = client.submit(where)
                 found.append(future.result())
             client.restart()
@@ -133,7 +132,7 @@ def test_each_way_to_a_client_reaches_the_engine(plain):
 
     found, told = plain.options(drives="dask").submit(drive).result(2 * SECONDS)
     assert found == [on_dask(plain, where)] * 4
-    assert all(words in told for words in ("ignores n_workers", "ignores address", "restart only"))
+    assert all(words in told for words in ("ignores n_workers", "restart only"))
 
 
 def test_versions_run_side_by_side_and_others_neither_wait_nor_see_them(plain, other, bring, tmp_path):
@@ -216,17 +215,6 @@ def test_each_run_has_its_own_code_folder_and_variables(plain, other, bring, tmp
     finally:
         other.unpublish_dataset("prices")
     assert_nothing_stays(plain)
-
-
-def test_a_collection_without_a_client_follows_the_variables(plain):
-    def drive():
-        found = []
-        for region in ("north", "south", None):
-            os.environ.update(REGION=region) if region else os.environ.pop("REGION")
-            found.append(dask.delayed(os.getenv)("REGION").compute())
-        return found
-
-    assert plain.options(drives="dask").submit(drive).result(2 * SECONDS) == ["north", "south", None]
 
 
 def test_a_client_and_its_cluster_can_be_displayed(plain):
@@ -341,6 +329,7 @@ def test_a_crash_or_a_restart_ends_only_the_processes_of_the_driver(plain, other
 def test_frames_are_shuffled_and_tasks_print_once(bring, tmp_path):
     (tmp_path / "frames.py").write_text(
         "import dask.dataframe as dd, distributed\n"
+        "client = distributed.Client()\n"
         "frame = dd.from_dict({'a': list(range(100))}, npartitions=4)\n"
         "print(frame.shuffle('a', shuffle_method='p2p').map_partitions(lambda x: x).compute().a.sum())\n"
         "distributed.get_client().submit(distributed.print, 'once').result()\n"
@@ -396,7 +385,7 @@ def test_a_folder_that_the_workers_have_too_gets_each_env(tmp_path, monkeypatch)
 
 
 @pytest.mark.long
-def test_workers_that_do_not_see_the_folder_get_a_copy_and_say_what_is_written_there(tmp_path, monkeypatch):
+def test_workers_that_do_not_see_the_folder_get_a_copy_that_tasks_must_not_write_to(tmp_path, monkeypatch):
     require("namespaces")
     (code := tmp_path / "code").mkdir(mode=0o700)
     monkeypatch.setenv("ISTHMUS_CODE_DIR", str(code))
@@ -405,10 +394,10 @@ def test_workers_that_do_not_see_the_folder_get_a_copy_and_say_what_is_written_t
         foreign_dask(tmp_path, monkeypatch, *hide) as address,
         isthmus.Client(slots=1, backends=[address], working_dir=TOUR, env=SHELL) as client,
     ):
-        script = isthmus.command("python", "settings.py", text=True)
+        script = isthmus.command("python", "settings.py", text=True, check=False)
         done = client.options(drives="dask").submit(script).result(4 * SECONDS)
-    assert done.stdout.endswith("'7', [])\n['north', '7']\nEUR\n7\n 76.0\n")
-    assert "a task writes rate.txt to its worker's copy" in done.stderr
+    assert done.stdout.endswith("'7', [])\n['north', '7']\nEUR\n")
+    assert "PermissionError: a task has written rate.txt to its worker's copy" in done.stderr
 
 
 def test_a_function_of_a_library_reads_the_files_and_variables_of_its_own_run(bring, tmp_path):

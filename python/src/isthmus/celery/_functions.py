@@ -10,7 +10,7 @@ from isthmus_bridge.engines.celery.calls import Message, run_bare, steps
 
 from .._base import limits
 from .._session.threads.engine import Engine
-from .._tasks.ties.rule import obstacle, tied_to, warn
+from .._tasks.ties.rule import obstacle, tied_to
 from ..options import TaskOptions
 
 
@@ -40,16 +40,13 @@ def call(
         why = "it has ignore_result, so Celery would never report its end"
     if not why:
         return function if is_plain else Message(signature, args, kwargs), tied_to("celery", options)
-    has_celery = not obstacle(engine, "celery", TaskOptions())
-    advice = (
-        "Its delay() sends it to Celery"
-        if has_celery
-        else 'With the backend "celery://module:app", it runs as after delay()'
-    )
-    warn(
-        f"only the body of the Celery task {name} runs, without its retries, signals, time limits and queue, "
-        f"because {why}. {advice}"
-    )
+    if options.backend in {None, "celery"}:
+        has_celery = not obstacle(engine, "celery", TaskOptions())
+        advice = "Call its delay()" if has_celery else 'Add the backend "celery://module:app"'
+        raise ValueError(
+            f"the Celery task {name} cannot go to Celery, because {why}. {advice}, or say "
+            'backend="native" to run only its body, without its retries, signals, time limits and queue'
+        )
     if is_task:
         return function if is_plain else partial(function, *args, **kwargs), options
     tasks = {one["task"]: one.type for one in steps(signature)}

@@ -24,13 +24,11 @@ import pandas as pd
 import pytest
 import xarray as xr
 from dask.utils import SerializableLock
-from kit.cluster import eventually
 
 import isthmus
 from isthmus import Client
 from isthmus._engines.dask.settings import pickled, warn_of_missing
 from isthmus_bridge.engines.dask import settings as dask_settings
-from isthmus_bridge.runtime.guests import warn_once
 
 LIBRARIES = (
     ["zarr==3.1.6", "tables==3.12.0"] if sys.version_info >= (3, 11) else ["zarr==2.18.3", "tables==3.10.1"]
@@ -79,6 +77,8 @@ def exclusive(folder: Path) -> Any:
     """A target that fails if it has two writers, and notes the process of each."""
 
     class Target:
+        isthmus_shared = True
+
         def __setitem__(self, index: Any, _: Any) -> None:
             (folder / "busy").touch(exist_ok=False)
             time.sleep(0.03)  # The work of writing, during which another writer would be noticed.
@@ -107,12 +107,9 @@ def test_writers_take_turns(tmp_path: Path, how: str) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["whole", "nodes"])
-def test_a_target_of_an_unknown_type_warns_on_dask(
-    ways: Any, name: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
-    warn_once.cache_clear()
-    ways[name].compute(da.store(da.ones(4, chunks=1), exclusive(tmp_path), compute=False)).result(120)
-    eventually(lambda: "writes to copies of this Target" in caplog.text, "it warns")
+def test_a_target_in_memory_is_refused_on_dask(ways: Any, name: str) -> None:
+    with pytest.raises(ValueError, match="each task gets a copy"):
+        ways[name].compute(da.store(da.ones(4, chunks=1), np.zeros(4), compute=False)).result(120)
 
 
 def test_a_lock_of_isthmus_can_be_given(cluster: Client, tmp_path: Path) -> None:
@@ -122,7 +119,7 @@ def test_a_lock_of_isthmus_can_be_given(cluster: Client, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("target", ["array", "netcdf"])
-def test_graphs_whose_writers_do_not_exclude_each_other_warn(tmp_path: Path, target: str) -> None:
+def test_graphs_whose_writers_do_not_exclude_each_other_are_refused(tmp_path: Path, target: str) -> None:
     gate, lock = tmp_path / "gate", SerializableLock()
 
     def held(part: Any) -> Any:
@@ -143,13 +140,12 @@ def test_graphs_whose_writers_do_not_exclude_each_other_warn(tmp_path: Path, tar
         native, engine = client.options(backend="native"), client.options(backend="futures")
         futures = [native.compute(first), native.compute(second)]
         try:
-            with pytest.warns(RuntimeWarning, match="writers do not exclude each other"):
-                futures.append(engine.compute(third))
+            with pytest.raises(RuntimeError, match="writers do not exclude each other"):
+                engine.compute(third)
         finally:
             gate.touch()
         isthmus.wait(futures, timeout=120)
         if target == "array":
-            # Warnings are errors here.
             for view in (engine, engine, native):
                 view.compute(first).result(120)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import secrets
 import signal
 import socket
 import subprocess
@@ -18,6 +19,7 @@ from hosted_features import FEATURES
 from kit.cluster import IMPORT_PATH, RELEASE, ROOT, children_of, descendants_of, eventually, temporary_cluster
 from kit.ports import free_port
 from kit.scaling import scaling
+from leaks import assert_hidden, command_lines
 from provider_suite import *  # noqa: F403
 from scaling_tasks import Gate
 
@@ -160,12 +162,19 @@ def test_a_driver_gets_the_cpus_of_nodes_that_wait_for_it(host):
     def wait_for_driver():
         return get_client().options(drives=engine).submit(on_ray if engine == "ray" else on_dask).result()
 
-    with Client(on=host.address, autoscale=(2, 2), slots=2) as client, client.actor(list) as actor:
+    key = secrets.token_hex(16)
+    with (
+        command_lines() as lines,
+        Client(on=host.address, autoscale=(2, 2), slots=2, env={"API_KEY": key}) as client,
+        client.actor(list) as actor,
+    ):
         actor.append(1).result(120)
         eventually(lambda: len(host.workers()) == 2, "the nodes hold all cpus")
         workers = set(host.workers())
         assert client.submit(wait_for_driver).result(120) == 1
         assert (actor.pop().result(), set(host.workers())) == (1, workers)
+        assert client.submit(os.getenv, "API_KEY").result(120) == key
+    assert_hidden(key, lines, host)
 
 
 @pytest.mark.long

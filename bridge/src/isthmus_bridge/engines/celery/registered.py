@@ -44,7 +44,6 @@ from isthmus_bridge.engines.celery.task import (
     SENT,
     exchange_state,
 )
-from isthmus_bridge.runtime.guests import WARNING
 from isthmus_bridge.tasks import results
 
 if TYPE_CHECKING:
@@ -57,8 +56,8 @@ __all__ = ["RegisteredTasks"]
 RATE_SECONDS = 1.0
 """The tasks that ended within this time tell how many the workers will need next."""
 _WITHOUT_ENV = (
-    f"{WARNING}a registered Celery task does not get the env of its client, but runs with the variables of "
-    "Celery's worker. Pass the values as arguments, or submit a plain function that calls the task's body"
+    "a registered Celery task runs with the variables of Celery's worker, so it cannot get the env of its "
+    "client. Submit it from a client without env, or submit a plain function that calls the task's body"
 )
 
 
@@ -138,6 +137,11 @@ class RegisteredTasks:
         if found is None:
             return False
         self.calls[key] = call
+        if variables.of_session(call.setups):
+            self._end(
+                key, Outcome(call.id, base.EXCEPTION, parts=results.exception_parts(ValueError(_WITHOUT_ENV)))
+            )
+            return True
         self._names[key] = found[0]["task"]
         self._unsent[key] = found
         return True
@@ -356,9 +360,8 @@ class RegisteredTasks:
             self._unsent.pop(key, None)
             self._canvases.pop(key, None)
             self._result_ids.pop(key, None)
-            if (call := self.calls.pop(key, None)) is not None:
-                lacks_env = outcome.status == base.VALUE and variables.of_session(call.setups)
-                found.append(outcome._replace(detail=_WITHOUT_ENV) if lacks_env else outcome)
+            if self.calls.pop(key, None) is not None:
+                found.append(outcome)
                 self._end_times.append(time.monotonic())
         self._send_more()
         return found

@@ -38,7 +38,7 @@ class Process:
         parcel: dict[str, Any] = {
             "mark": "", "main": pickles[1], "variables": variables, "config": pickle.dumps({}),
             "python": None, "roots": [], "path": [], "identity": None, "files": None, "folder": None,
-            "has_driver": True,
+            "has_driver": True, "threads": None,
         }  # fmt: skip
         self._plugin = pickle.loads(pickles[0])(parcel)
         self._plugin.write = _write

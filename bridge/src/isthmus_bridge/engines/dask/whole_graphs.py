@@ -8,21 +8,18 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base.released_names import released_name
-from isthmus_bridge.runtime import guests
 from isthmus_bridge.tasks import references
 from isthmus_bridge.tasks.graphs import taken
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-__all__ = ["MARK", "WARNINGS_TOPIC", "compute", "is_graph"]
+__all__ = ["MARK", "compute", "is_graph"]
 
 MARK = "isthmus-whole-graph"
 """Under this key, the backend gives a call the resources of its address."""
 _MODULE_NAMES = __name__.encode(), released_name(__name__).encode()
 """How calls name this module. Stored calls may have the second name."""
-WARNINGS_TOPIC = "isthmus-warnings"
-"""The topic of Dask's events that have the `repr` of a node's key and a warning for its client."""
 _ARRIVAL_SECONDS = 5.0
 """How long after this call a persisted collection may reach Dask's scheduler."""
 _WAIT_SECONDS = 0.1
@@ -63,11 +60,9 @@ def _outcomes(
         references.keys(held, "dask", client.scheduler_info()["id"])
         if not client.sync(client.scheduler.isthmus_await, keys=list(held), seconds=_ARRIVAL_SECONDS):
             raise LookupError("the collection has a part that Dask no longer has")
-    earlier = client.get_events(WARNINGS_TOPIC)[-1:]
     futures = client.get(_graph(client, layers, resources), keys, sync=False)
     try:
         _wait(futures, raises=raises)
-        _pass_on_warnings(client, layers, earlier)
         good = [one for one in futures if one.status != "error"]
         values = dict(zip((one.key for one in good), client.gather(good), strict=True))
         return [(values[one.key], None) if one.key in values else (None, one.exception()) for one in futures]
@@ -76,29 +71,6 @@ def _outcomes(
         for future in futures:
             with contextlib.suppress(Exception):
                 future.release()
-
-
-def _pass_on_warnings(client: Any, layers: list[Layer], earlier: Sequence[Any]) -> None:
-    """`earlier` has the last event from before this graph, if there was any."""
-    events = client.get_events(WARNINGS_TOPIC)
-    if not events:
-        return
-    told = dict(message for _, message in events)
-    keys = told.keys() & {repr(key) for nodes, _ in layers for key in nodes}
-    if keys:
-        guests.send_warning(". ".join(sorted({told[key] for key in keys})))
-    elif _has_dropped(events, earlier):
-        guests.send_warning(
-            "Dask has dropped warnings about dask.array.store while this graph ran. If the graph stores into "
-            "an object in memory, check that the data have arrived"
-        )
-
-
-def _has_dropped(events: Sequence[Any], earlier: Sequence[Any]) -> bool:
-    if earlier:
-        return earlier[-1] not in events
-    kept = import_module("dask").config.get("distributed.admin.low-level-log-length", None)
-    return kept is not None and len(events) >= kept
 
 
 def _graph(client: Any, layers: list[Layer], resources: dict[str, float]) -> Any:

@@ -8,9 +8,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from isthmus_bridge.base import client_features
-from isthmus_bridge.engines.dask.driver import targets
-from isthmus_bridge.engines.dask.whole_graphs import WARNINGS_TOPIC
-from isthmus_bridge.runtime import engine_calls, guests
+from isthmus_bridge.runtime import engine_calls
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -19,6 +17,11 @@ __all__ = ["Exclusion", "call", "lock_of_dask", "store"]
 
 Exclusion = Literal["isthmus", "dask", "order"]
 """What keeps writers apart: a lock of one of the two schedulers, or dependencies in their graph."""
+
+#: Stores of Zarr 2 and 3, and a file system of fsspec. A copy of a zip file has an index of its own.
+_OF_ONE_PROCESS: Final = frozenset({"MemoryStore", "MemoryFileSystem", "ZipStore", "dict"})
+#: The attributes in which stores and file systems keep the one that they wrap.
+_WRAPPED: Final = ("_store", "_mutable_mapping", "fs", "sync_fs")
 
 _is_task_of_dask: Final = ContextVar("isthmus_task_of_dask", default=False)
 
@@ -39,20 +42,46 @@ def call(how: Exclusion, lock: Any, function: Callable[..., Any], /, *args: Any,
 
 
 def store(how: Exclusion, lock: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-    """Like `call`, for a chunk of `dask.array.store`. Refuses a target of which each task has a copy."""
-    if isinstance(lock, str) and targets.is_mapped(args[1]):
-        # The parts of a mapped file can be written at the same time.
-        lock = None
-    return call(how, lock, targets.store_warning, _warn, function, *args, **kwargs)
+    """Like `call`, for a chunk of `dask.array.store`, whose arguments begin with the chunk and the target.
+
+    Each task has a copy of the target, so it has to be one whose writes are known to leave the process.
+    """
+    target = args[1]
+    module = type(target).__module__
+    if module.startswith("zarr.") and _is_of_one_process(target.store):
+        # `distributed` has this type of error.
+        raise RuntimeError(
+            "cannot store into a Zarr array in memory or in an open zip file, because each task gets a copy "
+            'of it. Store into a folder or at a URL, or use scheduler="threads"'
+        )
+    is_mapped = _is_mapped(target)
+    is_declared = getattr(target, "isthmus_shared", None) is True
+    if not (is_mapped or is_declared or module.startswith(("xarray.backends.", "zarr."))):
+        raise ValueError(
+            f"dask.array.store cannot fill this {type(target).__name__} in the memory of your program, "
+            "because each task gets a copy of it. Write target[...] = source.compute(), store into a Zarr "
+            'folder, or pass scheduler="threads". If the target writes to a file or a server, give it the '
+            "attribute isthmus_shared = True"
+        )
+    # The parts of a mapped file can be written at the same time.
+    return call(how, None if is_mapped and isinstance(lock, str) else lock, function, *args, **kwargs)
 
 
-def _warn(text: str) -> None:
-    if _is_task_of_dask.get():
-        # This task has no outcome of its own. The call for its graph passes the warning on.
-        worker = import_module("distributed").get_worker()
-        worker.log_event(WARNINGS_TOPIC, [repr(worker.get_current_task()), text])
-    else:
-        guests.send_warning(text)
+def _is_mapped(value: Any) -> bool:
+    """Whether it is an array whose writes reach a file."""
+    numpy = import_module("numpy")
+    while isinstance(value, numpy.ndarray) or type(value).__name__ == "DummyArray":
+        if isinstance(value, numpy.memmap) and value.mode in {"r+", "w+"}:
+            return True
+        value = value.base
+    return False
+
+
+def _is_of_one_process(place: object) -> bool:
+    if any(kind.__name__ in _OF_ONE_PROCESS for kind in type(place).__mro__):
+        return True
+    fields = getattr(place, "__dict__", {})
+    return any(_is_of_one_process(fields[name]) for name in _WRAPPED if name in fields)
 
 
 def _is_on_dask() -> bool:

@@ -26,9 +26,10 @@ from isthmus_bridge.backends.base import BackendError, Call, Options
 from isthmus_bridge.backends.carrying import carried
 from isthmus_bridge.backends.group import BEGUN_SECONDS
 from isthmus_bridge.backends.grouping import SILENCE_SECONDS, Group, GroupingBackend
-from isthmus_bridge.backends.variables import env_of
+from isthmus_bridge.backends.variables import DIGEST, env_of
 from isthmus_bridge.engines.ray import environments, errors, local, probe, task, variables
 from isthmus_bridge.engines.ray.driver import adapter
+from isthmus_bridge.engines.ray.driver.startup import sitecustomize as startup
 from isthmus_bridge.engines.ray.head import HEAD_ENVIRONMENT, UV_RUN, Head
 from isthmus_bridge.engines.ray.local import MODE
 from isthmus_bridge.engines.ray.private_names import RAY
@@ -109,6 +110,10 @@ class RayBackend(GroupingBackend):
         self._how: dict[str, Any] = {"num_cpus": 1.0, **how, "max_retries": 0, "name": "isthmus"}
         self._environment: dict[str, Any] = how.get("runtime_env", {})
         """As the address gives it. The one in `_how` has URIs in the place of local paths."""
+        self._startup: dict[str, Any] = {}
+        """A `runtime_env` with the module that reads the `env` of a client; empty until one is needed."""
+        self._stored: set[str] = set()
+        """The digests of the `env` that Ray's store has."""
         self._check_settings()
         self._cpus = 1
         self._looked = self._counted = 0.0
@@ -159,6 +164,8 @@ class RayBackend(GroupingBackend):
                 f"{error}; for a cluster with tokens, set {MODE}=token and its token here"
             ) from error
         self._client.log_client.disable_logs()
+        self._startup = {}
+        self._stored.clear()
         self._upload()
         self._function = ray.remote(task.function())
         self._with_max_calls = cache(lambda most: ray.remote(max_calls=most)(task.function()))
@@ -257,11 +264,12 @@ class RayBackend(GroupingBackend):
         except Exception as error:
             raise BackendError(f"Ray refuses its options: {errors.summary(error)}") from error
 
-    def _with(self, options: Options, env: dict[str, str] | None = None) -> Any:
+    def _with(self, options: Options, group: Group | None = None) -> Any:
         """The remote function for calls with these options, which replace those of the address.
 
         Ray keeps other workers for each `runtime_env`, and so for each `env` of a client.
         """
+        env = group.variables if group else {}
         if not options.resources and not options.engine_json and not env and not self._how.get("num_gpus"):
             return self._run
         asked = dict(options.resources)
@@ -270,13 +278,27 @@ class RayBackend(GroupingBackend):
         }
         how["resources"] = self._how.get("resources", {}) | asked
         how = self._how | how | options.engine()
-        if env:
-            environment = how.get("runtime_env") or {}
-            marked = (environment.get("env_vars") or {}) | variables.of_client(env)
-            how["runtime_env"] = environment | {"env_vars": marked}
+        if group and env:
+            how["runtime_env"] = self._with_env(how.get("runtime_env") or {}, env[DIGEST], group.calls[0])
         # A worker keeps the memory of a GPU until it ends. Ray has the same default for its own functions.
         most = how.pop("max_calls", 1 if how.get("num_gpus") else 0)
         return (self._with_max_calls(most) if most else self._function).options(**how)
+
+    def _with_env(self, environment: dict[str, Any], digest: str, call: Call) -> dict[str, Any]:
+        """A `runtime_env` whose workers start with the `env` of this call's client; see `variables`."""
+        env = env_of(call.setups)
+        own = {name: one for name, one in (environment.get("env_vars") or {}).items() if name not in env}
+        if variables.has_image(environment):
+            # The call itself sets the variables, as it does on every engine.
+            return environment | {"env_vars": own | {DIGEST: digest}}
+        if not self._startup:
+            self._startup = environments.uploaded({"py_modules": [startup.__file__]})
+            self._pin_at = 0.0
+        if digest not in self._stored:
+            variables.store(digest, variables.of_client(env))
+            self._stored.add(digest)
+        modules = [*self._startup["py_modules"], *(environment.get("py_modules") or ())]
+        return environment | {"env_vars": own | {DIGEST: digest, startup.KEY: digest}, "py_modules": modules}
 
     def _goes_alone(self, call: Call) -> bool:
         # Ray counts a group as one call.
@@ -301,7 +323,8 @@ class RayBackend(GroupingBackend):
                 self._delete_unused(list(self._key_prefixes)[:-1])
             if time.monotonic() >= self._pin_at:
                 self._pin_at = time.monotonic() + environments.PIN_SECONDS / 3
-                environments.pin(self._how["runtime_env"])
+                for environment in (self._how.get("runtime_env", {}), self._startup):
+                    environments.pin(environment)
             if self.doubtful():
                 for key in RAY.kv_list(f"isthmus-begun:{self._prefix}".encode()):
                     self.begun(key.decode().partition(":")[2])
@@ -325,10 +348,7 @@ class RayBackend(GroupingBackend):
         prefix = key_prefix(group.name)
         self._key_prefixes[prefix] = None
         arguments = (self._package, (signal.SIGINT,), begun_seconds, group.name, prefix, data, origins)
-        function = self._with(group.options, group.variables)
-        warning = variables.warning(env_of(group.calls[0].setups)) if group.variables else ""
-        how = {"warning": warning} if warning else {}
-        group.handle = function.remote(*arguments, group.replies, *buffers, **how)
+        group.handle = self._with(group.options, group).remote(*arguments, group.replies, *buffers)
         group.handle.future().add_done_callback(partial(self._done, group.name))
 
     def _done(self, name: str, future: Future[Any]) -> None:

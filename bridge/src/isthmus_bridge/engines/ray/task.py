@@ -32,7 +32,7 @@ def provided(package, origins):
     found = [ray.cloudpickle.loads(bytes.fromhex(key)) for key in keys.values()]
     return dict(zip(keys, ray.get(found)))
 
-def run_group(package, signals, begun_seconds, name, prefix, data, origins, replies, *buffers, **how):
+def run_group(package, signals, begun_seconds, name, prefix, data, origins, replies, *buffers):
     import pickle
     import threading
     import ray
@@ -57,7 +57,7 @@ def run_group(package, signals, begun_seconds, name, prefix, data, origins, repl
     try:
         given = provided(package, origins) if origins else None
         kv_put(f"{prefix}claim:{name}".encode(), b"")
-        reply = run(*package, name, (data, list(buffers)), signals, ask, given=given, replies=replies, **how)
+        reply = run(*package, name, (data, list(buffers)), signals, ask, given=given, replies=replies)
     except (LookupError, RayTaskError) as error:
         # An argument is a value of another cluster, or of a task that has failed.
         remote = importlib.import_module("isthmus_bridge.backends.remote")

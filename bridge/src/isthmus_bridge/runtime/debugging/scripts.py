@@ -14,7 +14,7 @@ from typing import Final
 
 from isthmus_bridge.runtime.debugging import listener
 
-__all__ = ["children", "describe"]
+__all__ = ["describe"]
 
 #: The wait for the listeners, and then for a signalled thread. The worker waits 0.35 s for both together.
 _ANSWER_SECONDS, _DUMP_SECONDS = 0.2, 0.05

@@ -2,13 +2,13 @@
 
 import dask
 import numpy as np
-from dask.distributed import Client, LocalCluster
+from dask.distributed import Client
 from dask_ml.model_selection import HyperbandSearchCV
 from sklearn.datasets import make_classification
 from sklearn.linear_model import SGDClassifier
 
 if __name__ == "__main__":
-    with LocalCluster(n_workers=4) as cluster, Client(cluster) as client:
+    with Client(n_workers=4) as client:
         # On any cluster, dask-ml 2025.1 needs this to persist in the event loop of the client.
         dask.config.set(scheduler=client.get)
         features, labels = make_classification(n_samples=1_000, class_sep=2, random_state=0)

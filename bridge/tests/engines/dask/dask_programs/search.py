@@ -4,7 +4,7 @@ from dask.distributed import Client, as_completed
 from valley import height
 
 if __name__ == "__main__":
-    client = Client(n_workers=4, processes=False)
+    client = Client(n_workers=4)
     client.wait_for_workers(2)
     print("dashboard:", client.dashboard_link)
     pending = as_completed(client.map(height, [0, 12]), with_results=True)

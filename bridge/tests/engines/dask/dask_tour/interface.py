@@ -28,10 +28,8 @@ def kind(value):
 
 if __name__ == "__main__":
     warnings.simplefilter("ignore")
-    with (
-        distributed.LocalCluster(n_workers=2, dashboard_address="127.0.0.1:0") as cluster,
-        cluster.get_client() as client,
-    ):
+    with distributed.Client(n_workers=2, dashboard_address="127.0.0.1:0") as client:
+        cluster = client.cluster
         print(isinstance(cluster, distributed.LocalCluster), repr(cluster).partition("(")[0], cluster.status)
         print(cluster.get_client() is client, len(cluster.workers), cluster.observed == cluster.plan)
         print(cluster.scheduler.address == cluster.scheduler_address == client.scheduler.address)

@@ -127,10 +127,9 @@ class Run:
 
     def submit_whole(self, source: Source, form: str) -> Future[Any] | None:
         """See `Source.submit_whole`."""
-        future = source.submit_whole(self._submitter, self._options, form)
+        future = source.submit_whole(self._submitter, self._options, form, self._note_locks)
         if future is not None:
             self._tasks.append(future.sequence)
-            self._note_locks(source)
         return future
 
     def _note_locks(self, source: Source) -> None:

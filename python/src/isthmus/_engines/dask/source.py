@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
@@ -81,7 +81,9 @@ class Source:
         self.annotations.keys = nodes.keys()
         return nodes
 
-    def submit_whole(self, submitter: Submitter, options: TaskOptions, form: str) -> Future[Any] | None:
+    def submit_whole(
+        self, submitter: Submitter, options: TaskOptions, form: str, check_locks: Callable[[Source], None]
+    ) -> Future[Any] | None:
         """If the graph can go to Dask whole, and asks for it, the future of `whole_graphs.compute`."""
         is_tied = self._held or self.annotations.of_cluster
         if not self._is_collection or not (is_tied or options.backend == "dask") or submitter.initializer:
@@ -98,6 +100,7 @@ class Source:
         writers = Writers(lambda: "dask")
         nodes = writers.guarded(nodes)
         self.locks = writers.locks
+        check_locks(self)
         layers = self._layers(without_files(nodes, self._wanted, not self.annotations), options)
         options = replace(options, retries=None, quiet=form == "outcomes", name=options.name or "dask graph")
         return self._submit(submitter, layers, options, form)

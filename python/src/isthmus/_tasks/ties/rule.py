@@ -1,6 +1,7 @@
 """The rule for objects of engines: such an object ties its call to its engine, without a fallback.
 
-If the call cannot go there, a function runs bare and a value passes through this process, with a warning.
+If the call cannot go there, a function of Ray runs bare, and a task of Celery does so only if the call names
+another backend. A value then passes through this process, with a warning.
 `functions` applies this to what is called, and `values` to all else that a call contains.
 
 Futures and references are replaced by their values at any depth, even inside objects and closures. A remote

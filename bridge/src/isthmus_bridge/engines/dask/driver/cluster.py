@@ -1,8 +1,7 @@
-"""What a driver gets for a `LocalCluster`: the same interface for the Dask of the Isthmus cluster."""
+"""The `cluster` of a driver's `Client()`: the interface of `LocalCluster` for the Dask that it has joined."""
 
 from __future__ import annotations
 
-import inspect
 from types import SimpleNamespace
 from typing import Any
 
@@ -16,8 +15,6 @@ from isthmus_bridge.engines.dask.driver.parcel import loaded
 from isthmus_bridge.engines.dask.driver.session import Session
 
 __all__ = ["Engine"]
-
-_OBEYED = frozenset({"self", "asynchronous", "loop", "name", "worker_kwargs"})
 
 
 class _Server(SimpleNamespace):
@@ -38,17 +35,10 @@ class Engine(distributed.LocalCluster):  # type: ignore[misc]
     shutdown_scheduler = False
     status: Any
 
-    def __init__(self, *args: Any, session: Session | None = None, **settings: Any) -> None:
-        given = inspect.signature(distributed.LocalCluster.__init__).bind(self, *args, **settings).arguments
-        if session is None:
-            ignored = ", ".join(
-                one for one in (*given, *given.get("worker_kwargs", ())) if one not in _OBEYED
-            )
-            loaded("link", "warn")("LocalCluster starts nothing" + (ignored and f", and ignores {ignored}"))
-        resources = given.get("worker_kwargs", {}).get("resources")
-        self._session = session or Session(is_live=given.get("processes") is False, resources=resources)
-        self.security, self._pool = self._session.security, None
-        Cluster.__init__(self, given.get("asynchronous", False), given.get("loop"), name=given.get("name"))
+    def __init__(self, *, session: Session, asynchronous: bool, loop: Any) -> None:
+        self._session = session
+        self.security, self._pool = session.security, None
+        Cluster.__init__(self, asynchronous, loop)
         self.scheduler_spec, self.new_spec = dict[str, Any](), dict[str, Any]()
         self._instances.add(self)
         if not self.called_from_running_loop:

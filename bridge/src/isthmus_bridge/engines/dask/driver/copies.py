@@ -1,4 +1,4 @@
-"""Tells a driver, once, that a task writes to a worker's copy of its folder."""
+"""Fails a task that writes to a worker's copy of its driver's folder, which nobody would ever read."""
 
 from __future__ import annotations
 
@@ -20,24 +20,19 @@ class Copies:
     """Linux reports the writes, also those of compiled code and of child processes."""
 
     def __init__(self, folders: list[str]) -> None:
-        self._has_told = False
         self._events = _watch(folders) if folders else -1
 
-    def look(self) -> None:
-        """Call it when code of the driver has run, before its result is sent."""
+    def check(self) -> None:
+        """Raise `PermissionError` if a file was written since the last call."""
+        names: list[str] = []
         with contextlib.suppress(BlockingIOError):
-            while not self._has_told and self._events >= 0:
-                for name in _names(os.read(self._events, 1 << 16)):
-                    if not self._has_told and name and name != _CACHE:
-                        self._tell(name)
-
-    def _tell(self, name: str) -> None:
-        self._has_told = True
-        # With this beginning, a client shows the line even if it does not forward output.
-        sys.stderr.write(
-            f"isthmus: this driver does not see that a task writes {name} to its worker's copy of the "
-            "folder: return the data, or write it to shared storage\n"
-        )
+            while self._events >= 0:
+                names += _names(os.read(self._events, 1 << 16))
+        if written := [name for name in names if name and name != _CACHE]:
+            raise PermissionError(
+                f"a task has written {written[0]} to its worker's copy of the driver's folder, where the "
+                "driver does not see it. Return the data, or write it to shared storage or a temporary folder"
+            )
 
 
 def _watch(folders: list[str]) -> int:

@@ -7,7 +7,6 @@ and dependencies, with tasks that hand a pickle of the original to the driver's 
 from __future__ import annotations
 
 import collections
-import functools
 import importlib
 import io
 import pickle
@@ -17,7 +16,6 @@ import cloudpickle
 import distributed
 from distributed.protocol.serialize import Serialized, ToPickle, deserialize, serialize, to_serialize
 
-from isthmus_bridge.engines.dask.driver.targets import store
 from isthmus_bridge.engines.dask.driver.values import PRIVATE, seal
 
 if TYPE_CHECKING:
@@ -40,24 +38,17 @@ class Order(NamedTuple):
     code: bytes
     shared: tuple[bytes, ...]
     """The pickles to which `code` refers by their place."""
-    settings: Any
-    """The variables and the working folder, if they follow the program after it has connected."""
 
     def __repr__(self) -> str:
         return self.mark
 
     def load(self) -> Any:
-        """The original task, in which `dask.array.store` refuses a target in memory."""
+        """The original task."""
         shared = list(map(pickle.loads, self.shared))
 
         class Unpickler(pickle.Unpickler):
             def persistent_load(self, place: Any) -> Any:
                 return shared[place]
-
-            def find_class(self, module: str, name: str) -> Any:
-                found = super().find_class(module, name)
-                is_store = f"{module}:{name}" == PRIVATE["store_chunk"]
-                return functools.partial(store, found) if is_store else found
 
         return Unpickler(io.BytesIO(self.code)).load()
 
@@ -94,7 +85,7 @@ def pickled(graph: Graph) -> Any:
     return Serialized(*serialize(to_serialize(graph), on_error="raise"))
 
 
-def rewrite(message: dict[str, Any], mark: str, settings: Any) -> tuple[dict[str, Any], dict[str, float]]:
+def rewrite(message: dict[str, Any], mark: str) -> tuple[dict[str, Any], dict[str, float]]:
     """Another message "update-graph" for the same work, and the most that a task needs of each resource."""
     spec = importlib.import_module(PRIVATE["task_spec"])
     expression = deserialize(message["expr_ser"].header, message["expr_ser"].frames)
@@ -115,7 +106,7 @@ def rewrite(message: dict[str, Any], mark: str, settings: Any) -> tuple[dict[str
     for key, node in nodes.items():
         if key in tasks:
             keys = tuple(node.dependencies)
-            order = Order(mark, key, keys, *_dump(node, shared), settings)
+            order = Order(mark, key, keys, *_dump(node, shared))
             flags = {PRIVATE["data_producer"]: node.data_producer}
             nodes[key] = spec.Task(key, in_driver, order, *map(spec.TaskRef, keys), **flags)
         elif isinstance(node, spec.DataNode):

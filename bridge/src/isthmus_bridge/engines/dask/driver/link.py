@@ -54,7 +54,6 @@ class Link:
         self.mark, self.address, self.owns_engine = mark, address, False
         self.joined: Callable[[str], Awaitable[None]] | None = None
         self.creating: Callable[[str, set[Any]], Awaitable[None]] | None = None
-        self.settings: Callable[[], Any] = lambda: None
         self.declared: dict[str, float] = {}
         """The resources that the program has asked for its own workers, and that the engine may lack."""
         self._offered: dict[str, float] = {}
@@ -91,7 +90,7 @@ class Link:
         verb = message.get("op")
         if verb == "update-graph":
             try:
-                rewritten, needs = rewrite(message, self.mark, self.settings())
+                rewritten, needs = rewrite(message, self.mark)
                 await self._check(needs)
             except Exception as error:
                 return message | {"expr_ser": pickled(Graph({}, {}, Failure(error)))}

@@ -24,9 +24,7 @@ __all__ = ["Remote", "at_start", "engine", "loaded", "pack", "plugin"]
 
 at_start: Final[dict[str, str]] = {}
 """The variables of this process before the program ran."""
-_SENT: Final = (
-    "values", "channel", "targets", "graph", "worker", "scheduler", "link", "stand_in", "copies", "process",
-)  # fmt: skip
+_SENT: Final = ("values", "channel", "graph", "worker", "scheduler", "link", "stand_in", "copies", "process")
 """These modules are sent as text, so each imports only earlier ones, and nothing else of Isthmus."""
 _LOAD: Final = """
 import sys, types
@@ -49,7 +47,6 @@ def _sources() -> dict[str, Any]:
     texts = {name: Path(__file__).with_name(f"{name}.py").read_text(encoding="utf-8") for name in _SENT}
     private = {
         "task_spec": DASK.task_spec.__name__,
-        "store_chunk": ":".join(DASK.place("store_chunk")),
         "barrier": DASK.P2PBarrierTask.__name__,
         "data_producer": DASK.place("is_producer")[1].lstrip("."),
         "worker_variable": DASK.place("worker_variable_of")[1].lstrip("."),

@@ -5,12 +5,11 @@ a mark, it runs the calls of a backend instead; see `engines.dask.own_process`.
 
 What a program sees:
 
-- Variables, `sys.path`, working directory, `dask.config.set`: tasks get them as they are at `Client()` or
-  `LocalCluster()`, except for the settings `distributed.*`. Without a client, or with `processes=False`,
-  variables and the directory follow later changes.
+- Variables, `sys.path`, working directory, `dask.config.set`: tasks get them as they are at `Client()`,
+  except for the settings `distributed.*`.
 - Files: a worker that can write to the driver's folder uses it in place. Any other gets a copy, of up to 256
-  MiB, as it is when the client connects. The driver is warned if a task writes to such a copy, also through
-  compiled code or a child process, or if the worker cannot watch for that.
+  MiB, as it is when the client connects. A task fails if it writes to such a copy, also through compiled code
+  or a child process. The driver is warned if the worker cannot watch for that.
 - Values: the worker stores them, so each result is copied once between the two processes, as is each input
   that the driver's process does not have. That process keeps recent values in up to a tenth of the worker's
   memory limit.
@@ -39,7 +38,7 @@ import socket
 import sys
 import threading
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import dask.config
 import distributed
@@ -52,12 +51,15 @@ from isthmus_bridge.engines.dask.driver.copies import Copies
 from isthmus_bridge.engines.dask.driver.link import Link, separate_futures
 from isthmus_bridge.engines.dask.driver.stand_in import Worker, WorkerLog
 from isthmus_bridge.engines.dask.driver.values import PRIVATE, libraries, seal, separate_tokens
-from isthmus_bridge.engines.dask.driver.worker import GRACE_SECONDS, KEEPS_DEVICES, moved
+from isthmus_bridge.engines.dask.driver.worker import GRACE_SECONDS, moved
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from isthmus_bridge.engines.dask.driver.graph import Order
+
+_RUNNING_CODE: Final = frozenset({"execute", "method", "run"})
+"""The calls whose errors reach the program."""
 
 
 class _Values:
@@ -103,14 +105,11 @@ class _Process:
             security = Link(facts["mark"], facts["scheduler"]).secure(security)
         self._worker = Worker(self._channel, facts, security)
         logging.getLogger("distributed.worker").addHandler(WorkerLog(self._channel))
-        self._tasks = ThreadPoolExecutor(facts["threads"], thread_name_prefix="Dask-Default-Threads")
+        self._tasks = ThreadPoolExecutor(facts["task_threads"], thread_name_prefix="Dask-Default-Threads")
         self._actors = ThreadPoolExecutor(1, thread_name_prefix="Dask-Actor-Threads")
         self._busy: set[int] = set()
-        self._devices: list[str] = facts["devices"]
-        """The variables by which the worker has got its GPUs."""
         self._moves: dict[str, str] = facts["moves"]
         self._copies = Copies(list(self._moves.values()) if facts["has_driver"] else [])
-        self._settings: Any = None
         self._background: set[Any] = set()
         self._variable = getattr(distributed.worker, PRIVATE["worker_variable"])
 
@@ -132,15 +131,17 @@ class _Process:
         for what, *details in news:
             getattr(self, what)(*details)
         try:
-            return getattr(self, name)(*args) if name else None
+            result = getattr(self, name)(*args) if name else None
         except (SystemExit, KeyboardInterrupt):
             # They end a worker of Dask too.
             os.kill(os.getpid(), signal.SIGKILL)
         finally:
             with contextlib.suppress(OSError, ValueError):
-                self._copies.look()
                 sys.stdout.flush()
                 sys.stderr.flush()
+        if name in _RUNNING_CODE:
+            self._copies.check()
+        return result
 
     def _in_thread(self, pool: Any, work: Callable[[], Any], **state: Any) -> Any:
         def run() -> Any:
@@ -166,7 +167,6 @@ class _Process:
     def execute(self, order: Order, number: int, inputs: list[int], new: list[int], is_actor: bool) -> Any:
         """The form of the result, and what the worker needs of it."""
         self._variable.set(self._worker)
-        self._follow(order.settings)
         task, found = order.load(), self._values.find([one for one in inputs if one not in new])
         if missing := [one for one in inputs if one not in found]:
             for one, value in checked(self._channel.call("inputs", number, missing)).items():
@@ -196,18 +196,6 @@ class _Process:
         if key is None:
             return eval(expression, names)
         return self._in_thread(self._tasks, lambda: eval(expression, names), key=key)
-
-    def _follow(self, settings: Any) -> None:
-        if settings is None or settings == self._settings:
-            return
-        self._settings = variables, folder = settings
-        for name, text in variables.items():
-            if name not in self._devices:
-                os.environ.pop(name, None) if text is None else os.environ.update({name: text})
-            elif text != os.environ.get(name):
-                sys.stderr.write(KEEPS_DEVICES)
-        if os.path.isdir(folder := moved(folder, self._moves)):
-            os.chdir(folder)
 
     def drop(self, number: int, key: Any) -> None:
         """The worker no longer has this value."""

@@ -25,28 +25,17 @@ sessions: Final[list[Session]] = []
 
 
 class Session:
-    """With `is_live`, tasks follow later changes of the variables and the working folder, as threads do.
+    """The arguments are `resources` and `threads_per_worker` of the program's `Client`."""
 
-    `resources` is that argument of the program's `LocalCluster` or `Client`.
-    """
-
-    def __init__(self, *, is_live: bool = False, resources: dict[str, float] | None = None) -> None:
+    def __init__(self, resources: dict[str, float] | None, threads: int | None) -> None:
         self.engine = dask_parcel.engine()
-        self.parcel = dask_parcel.pack(self.engine)
+        self.parcel = dask_parcel.pack(self.engine) | {"threads": threads}
         self.link = link = loaded("link", "Link")(self.parcel["mark"], self.engine["address"])
         self.security = link.secure(self.engine["security"])
         link.joined, link.creating, link.owns_engine = self._join, self._create, self.engine["is_own"]
         declared = resources or dask.config.get("distributed.worker.resources", None) or {}
         link.declared = {name: float(amount) for name, amount in declared.items()}
-        if is_live:
-            link.settings = self._settings
-        self._variables = set(self.parcel["variables"])
         self._noted: set[tuple[str, Any]] = set()
-
-    def _settings(self) -> tuple[dict[str, str | None], str]:
-        # One that has its first value again has to be changed back.
-        self._variables |= current.changed_variables().keys()
-        return {name: os.environ.get(name) for name in self._variables}, os.getcwd()
 
     async def _join(self, client: str) -> None:
         # Without a note, nothing would be cleaned up.

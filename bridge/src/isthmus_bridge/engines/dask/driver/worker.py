@@ -50,10 +50,6 @@ CACHE_SHARE: Final = 0.1
 """The part of the worker's memory that a process uses for copies of recent inputs and results."""
 CALLS_MAX: Final = 10_000
 """Each call has a thread, also one that has seceded. A machine has no room for many more."""
-KEEPS_DEVICES: Final = (
-    "isthmus: this driver has changed the variables that select GPUs, but its tasks see the GPUs that their "
-    "worker of Dask was started with\n"
-)
 _GPU_VARIABLES: Final = ("CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES")
 _START: Final = (
     "import pickle, sys; sys.path[:], main, facts = pickle.load(sys.stdin.buffer); "
@@ -316,8 +312,15 @@ class Plugin(distributed.WorkerPlugin):  # type: ignore[misc]
         # On an engine that Isthmus has started, the program chooses its GPUs, as for a `LocalCluster`.
         is_assigned = not parcel["python"] and any(name in os.environ for name in _GPU_VARIABLES)
         devices = {name: os.environ.get(name) for name in _GPU_VARIABLES if is_assigned}
-        if parcel["mark"] and devices.keys() & parcel["variables"].keys():
-            self.write(2, KEEPS_DEVICES)
+        for name in devices.keys() & parcel["variables"].keys() if parcel["mark"] else ():
+            selection = parcel["variables"][name]
+            if selection in {"", "-1"}:
+                del devices[name]
+            elif selection is not None and not {*(devices[name] or "").split(",")} <= {*selection.split(",")}:
+                raise ValueError(
+                    f"this driver sets {name}={selection}, but the worker {worker.address} was started with "
+                    "other GPUs. Set the variable where Dask's workers are started, and not in the driver"
+                )
         wanted = os.environ | parcel["variables"] | devices
         variables = {name: text for name, text in wanted.items() if text is not None}
         python = [parcel["python"]] if parcel["python"] else [sys.executable, *["-S"] * sys.flags.no_site]
@@ -331,7 +334,7 @@ class Plugin(distributed.WorkerPlugin):  # type: ignore[misc]
             "transport": type(get_backend(worker.address.partition("://")[0])).__module__,
             "changes": parcel["config"], "libraries": installed(sys.path), "moves": self._moves,
             "cache_bytes": int(memory * CACHE_SHARE), "has_driver": parcel["has_driver"],
-            "devices": list(devices),
+            "task_threads": parcel["threads"] or worker.state.nthreads,
             "worker": {"address": worker.address, "name": worker.name, "local_directory": local},
         }  # fmt: skip
         path = [local, *(moved(one, self._moves) for one in parcel["path"]), *map(os.path.abspath, sys.path)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import logging
 import os
+import secrets
 import signal
 import socket
 import sys
@@ -15,7 +16,8 @@ from typing import Any, Final
 
 from isthmus_bridge.base.after_import import after_import
 from isthmus_bridge.drivers import current
-from isthmus_bridge.engines.ray import local
+from isthmus_bridge.engines.ray import local, variables
+from isthmus_bridge.engines.ray.driver import devices
 from isthmus_bridge.engines.ray.private_names import RAY
 
 __all__ = ["clean_up", "environment", "install", "shares_packages"]
@@ -24,10 +26,12 @@ _ADDRESSES: Final = "ISTHMUS_RAY_ADDRESSES"
 """The variable with the address that drivers use, and then that of the client server."""
 _IS_OWN: Final = "ISTHMUS_RAY_IS_OWN"
 """This variable is not empty if the backend has started Ray, which then has only this machine."""
+_CHECKED: Final = ("num_gpus", "resources", "labels")
+"""The arguments of `ray.init` that decide where work may run. The joined cluster has to agree with them."""
 _OF_NEW_CLUSTERS: Final = (
-    "num_cpus", "num_gpus", "resources", "labels", "object_store_memory", "object_spilling_directory",
-    "_memory", "_system_config", "_enable_object_reconstruction", "_node_name", "_node_ip_address",
-    "_temp_dir", "_plasma_directory", "_redis_password",
+    *_CHECKED, "num_cpus", "object_store_memory", "object_spilling_directory", "_memory", "_system_config",
+    "_enable_object_reconstruction", "_node_name", "_node_ip_address", "_temp_dir", "_plasma_directory",
+    "_redis_password",
 )  # fmt: skip
 """The arguments of `ray.init` that describe the cluster which it would start."""
 
@@ -85,20 +89,34 @@ def _adapt(ray: Any) -> None:
 
     @functools.wraps(usual)
     def init(address: str | None = None, **settings: Any) -> Any:
+        _check_address(address, ours)
         declared = {name: settings.pop(name, None) for name in _OF_NEW_CLUSTERS}
         if ray.is_initialized() and not settings.get("allow_multiple"):
             return usual(ours[0], **settings)
-        ignored = [name for name, value in declared.items() if value is not None]
-        if (address or os.environ.get("RAY_ADDRESS")) not in {None, "auto", *ours}:
-            ignored.insert(0, "address")
-        given = settings.get("runtime_env") or getattr(settings.get("job_config"), "runtime_env", None) or {}
+        given = dict(
+            settings.get("runtime_env") or getattr(settings.get("job_config"), "runtime_env", None) or {}
+        )
+        changed, passed = current.changed_variables(), ray_job.passed_variables(given)
+        key = secrets.token_hex(16) if passed else ""
         with tempfile.TemporaryDirectory(prefix="isthmus-job-") as scratch:
             is_own = bool(os.environ[_IS_OWN])
-            settings["runtime_env"] = ray_job.runtime_env(dict(given), scratch, has_one_machine=is_own)
+            settings["runtime_env"] = ray_job.runtime_env(given, scratch, key, has_one_machine=is_own)
             context = usual(ours[0], **settings)
         current.note(ray.get_runtime_context().get_job_id())
-        lacking = shortage.declare(declared, usual_get, is_client=ours[0].startswith("ray://"))
-        for caution in _cautions(ray, ignored, lacking, has_own_folder=bool(given.get("working_dir"))):
+        try:
+            nodes = [node for node in ray.nodes() if node["Alive"]]
+            devices.check_arguments(declared, nodes)
+            selections = devices.selections(changed, nodes)
+            if key:
+                variables.store(key, {name: passed[name] for name in passed.keys() - selections.keys()})
+            for name, value in selections.items():
+                devices.check_selection(name, value, nodes)
+        except BaseException:
+            ray.shutdown()
+            raise
+        shortage.declare(declared["num_cpus"], usual_get, is_client=ours[0].startswith("ray://"))
+        ignored = [name for name, value in declared.items() if value is not None and name not in _CHECKED]
+        for caution in _cautions(nodes, ignored, has_own_folder=bool(given.get("working_dir"))):
             warnings.warn(caution, RuntimeWarning, stacklevel=2)
         return context
 
@@ -108,6 +126,16 @@ def _adapt(ray: Any) -> None:
         # It is pickled by this reference, which leads to Ray's own function on Ray's workers.
         function.__module__ = "ray"
         setattr(ray, function.__name__, function)
+
+
+def _check_address(address: str | None, ours: list[str]) -> None:
+    """Ray reads the token from the environment, so another cluster would be sent that of this one."""
+    named = os.environ.get("RAY_ADDRESS") if address in {None, "auto"} else address
+    if named and named not in {"auto", "local", *ours}:
+        raise ValueError(
+            f"this program names the Ray at {named}, but it is a driver of the Ray at {ours[-1]}. Remove the "
+            "address to use that one, or run the program without the option drives"
+        )
 
 
 def _stoppable(usual: Any) -> Any:
@@ -140,16 +168,16 @@ def _stoppable(usual: Any) -> Any:
     return wait
 
 
-def _cautions(ray: Any, ignored: list[str], lacking: str, *, has_own_folder: bool) -> list[str]:
+def _cautions(nodes: list[dict[str, Any]], ignored: list[str], *, has_own_folder: bool) -> list[str]:
     """How this job differs from one on a cluster of its own."""
     found = []
     if ignored:
-        has = f". That cluster has only {lacking}" if lacking else ""
         found.append(
-            f"this driver joins the Ray of its cluster, so ray.init ignores {', '.join(ignored)}{has}"
+            f"this driver joins the Ray of its cluster, which has CPU={devices.total('CPU', nodes):g}, so "
+            f"ray.init ignores {', '.join(ignored)}"
         )
     shares_folder = not os.environ[_IS_OWN] and current.shipped().working_dir and not has_own_folder
-    if shares_folder and not all(_is_here(node) for node in ray.nodes() if node["Alive"]):
+    if shares_folder and not all(map(_is_here, nodes)):
         found.append(
             "Ray's workers on other machines work in copies of this driver's folder, and files that they "
             "write there stay there: use shared storage for those"

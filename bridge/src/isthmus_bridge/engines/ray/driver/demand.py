@@ -1,7 +1,7 @@
-"""Ends the wait for work that needs what only the arguments of `ray.init` have declared.
+"""Ends the wait for work that needs more CPUs than the cluster has, but no more than `ray.init` declares.
 
-These would describe a new cluster, but a driver joins one. Ray then waits for ever for a machine that has
-such a resource. A program that merely declares one keeps running. `ray.get` and `ray.wait` raise an error.
+`num_cpus` would describe a new cluster, but a driver joins one. Ray then waits for ever for a machine that
+has so many. A program that merely declares them keeps running. `ray.get` and `ray.wait` raise an error.
 Other waits, such as `await`, cannot be ended from outside, so the driver warns when a task on Ray sees one.
 """
 
@@ -33,13 +33,11 @@ class Shortage:
         self._watching: Any = None
         """The reference of the task that watches."""
 
-    def declare(self, settings: dict[str, Any], get: Any, *, is_client: bool) -> str:
-        """Note the arguments of `ray.init` once it has connected. Returns words about what is lacking."""
+    def declare(self, cpus: float | None, get: Any, *, is_client: bool) -> None:
+        """Note the argument of `ray.init` once it has connected."""
         import ray
 
-        declared = {"CPU": settings.get("num_cpus"), "GPU": settings.get("num_gpus")}
-        declared |= settings.get("resources") or {}
-        self._declared = {name: one for name, one in declared.items() if one and one > max(_amounts(name))}
+        self._declared = {"CPU": cpus} if cpus and cpus > max(_amounts("CPU")) else {}
         arguments = (RAY.init_grpc_channel, self._declared)
         self._ask = functools.partial(_finder(), *arguments)
         if is_client:
@@ -50,7 +48,6 @@ class Shortage:
             self._watching = watcher.remote(_finder(), arguments, limits.DEMAND_SECONDS)
             self._watching.future().add_done_callback(_warn)
         self._ask_at = time.monotonic() + limits.DEMAND_SECONDS
-        return ", ".join(f"{name}={sum(_amounts(name)):g}" for name in self._declared)
 
     def checking_get(self, usual: Any) -> Any:
         """A replacement of `ray.get`."""

@@ -10,10 +10,12 @@ What a program sees:
   warns of that. If the folder had more than 448 MiB, the copy has only the files that the client has sent.
 - The program's own `working_dir`: workers use Ray's copy of it. If it is a local folder or zip file, no other
   job shares that copy.
-- `env_vars` of the program or a task: they take precedence, and Ray expands `${NAME}` in them. A `PYTHONPATH`
+- `env_vars` of the program or a task: they take precedence over the driver's variables. The exception is a
+  task's value that equals the one with which Ray's node was started, because a worker cannot tell the two
+  apart. In `env_vars` and while it installs packages, Ray sees only the node's variables. A `PYTHONPATH`
   comes after the driver's folder.
-- A task that replaces both `working_dir` and `py_modules`: it gets neither the folder nor its modules, and a
-  removed variable has the value `ISTHMUS_UNSET`.
+- A task that replaces both `working_dir` and `py_modules`: it gets neither the driver's folder, nor its
+  modules, nor its variables.
 """
 
 from __future__ import annotations
@@ -32,50 +34,47 @@ from typing import Any, Final
 from isthmus_bridge.drivers import current, limits, run_folder
 from isthmus_bridge.engines.ray.driver.startup import sitecustomize as startup
 from isthmus_bridge.engines.ray.private_names import RAY
-from isthmus_bridge.engines.ray.variables import literal, of_devices
+from isthmus_bridge.engines.ray.variables import has_image
 from isthmus_bridge.runtime import path_order
 
-__all__ = ["runtime_env"]
+__all__ = ["passed_variables", "runtime_env"]
 
 _OF_THE_DRIVER: Final = frozenset({"PYTHONPATH", "RAY_ADDRESS", "RAY_CLIENT_MODE"})
+_DOLLAR: Final = "$${ISTHMUS_NEVER_SET}"
+"""Ray expands the variables in a value, and then drops the unknown ones. That leaves a plain `$` of this."""
 
 
-def runtime_env(given: dict[str, Any], scratch: str, *, has_one_machine: bool) -> dict[str, Any]:
-    """Add to what the program has given, which has precedence. `scratch` must exist until it is uploaded."""
-    shipped, own = current.shipped(), dict(given.get("env_vars") or {})
-    variables = {
-        name: startup.UNSET if value is None else value
-        for name, value in current.changed_variables().items()
-        if name not in _OF_THE_DRIVER
-    }
-    for name in sorted(variables.keys() & of_devices()):
-        del variables[name]
-        warnings.warn(
-            f"{name} applies only to this driver. Tasks and actors see the devices that Ray assigns to them, "
-            "as for num_gpus",
-            RuntimeWarning,
-            stacklevel=3,
+def passed_variables(given: dict[str, Any]) -> dict[str, str | None]:
+    """What Ray's store has to keep for the workers of a program that has given this `runtime_env`."""
+    left_out = _OF_THE_DRIVER.union(given.get("env_vars") or ())
+    variables = {name: value for name, value in current.changed_variables().items() if name not in left_out}
+    if not has_image(given):
+        return variables
+    # After a plain `ray.init()`, a container does not inherit what the program has set either.
+    if names := sorted(variables.keys() & current.shipped().variables):
+        raise ValueError(
+            f"Ray's workers in an image cannot get {', '.join(names)} from the client's env, because Ray "
+            "would show the values in its logs and in the process list. Remove them from env, or pass them "
+            "in the env_vars of the runtime_env if they are not secret"
         )
+    return {}
+
+
+def runtime_env(given: dict[str, Any], scratch: str, key: str, *, has_one_machine: bool) -> dict[str, Any]:
+    """Add to what the program has given, which has precedence. `scratch` must exist until it is uploaded.
+
+    `key` is that of the stored variables, and empty if there are none.
+    """
+    if has_image(given):
+        return given
+    shipped, own = current.shipped(), dict(given.get("env_vars") or {})
     # Ray refuses values that are no texts.
-    plain = {name: value for name, value in own.items() if isinstance(value, str) and "$" not in value}
-    known = {name: value for name, value in variables.items() if name not in own} | plain
-    run = _description(shipped, known) | {"keeps_copy": bool(given.get("working_dir"))}
-    escaped = {name: literal(value) for name, value in variables.items()}
-    if given.get("image_uri") or given.get("container"):
-        if shipped.working_dir or shipped.modules:
-            warnings.warn(
-                "Ray allows no files beside an image, so its workers have only the image's own code and "
-                "files, and not those of this driver's folder",
-                RuntimeWarning,
-                stacklevel=3,
-            )
-        return given | {
-            "env_vars": {name: one for name, one in escaped.items() if one != startup.UNSET} | own
-        }
-    escaped[startup.RUN + current.name()] = literal(json.dumps(run))
+    known = {name: value for name, value in own.items() if isinstance(value, str) and "$" not in value}
+    run = _description(shipped, known) | {"keeps_copy": bool(given.get("working_dir")), "key": key}
+    described = {startup.RUN + current.name(): json.dumps(run).replace("$", _DOLLAR)}
     # A task may replace either this or the working_dir, so both have the module.
     modules = [*(given.get("py_modules") or ()), startup.__file__]
-    found = given | {"env_vars": escaped | own, "py_modules": modules}
+    found = given | {"env_vars": described | own, "py_modules": modules}
     archive = Path(scratch, "working_dir.zip")
     if not given.get("working_dir"):
         _pack_folder(archive, shipped, 0 if has_one_machine else limits.ARCHIVE_BYTES_MAX)

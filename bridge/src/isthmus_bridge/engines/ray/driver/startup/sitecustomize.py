@@ -1,7 +1,8 @@
-"""Gives a starting worker of Ray the folder, the import path and the variables of its driver.
+"""Gives a starting worker of Ray the folder and import path of its driver, and the variables of its client.
 
-Ray's own fields cannot share a folder with a driver or remove a variable, and a task may replace each of
-them. Ray's machines may not have Isthmus, so this imports nothing of it. `job` is the other side.
+Ray's own fields cannot share a folder with a driver, remove a variable or keep one secret, and a task may
+replace each of them. Ray's machines may not have Isthmus, so this imports nothing of it. `job` and
+`variables` are the other side.
 """
 
 from __future__ import annotations
@@ -23,26 +24,64 @@ if TYPE_CHECKING:
 RUN = "ISTHMUS_RUN_OF_"
 """With the name of a driver, the variable that describes it."""
 RUN_FILE = ".isthmus/run.json"
-"""The same description in the `working_dir`, with the values of the variables."""
+"""The same description in the `working_dir`, with the values of the program's own `env_vars`."""
 MODULES = ".isthmus/py_modules"
-UNSET = "ISTHMUS_UNSET"
-"""The value of a variable that the driver has removed."""
+KEY = "ISTHMUS_VARIABLES_KEY"
+"""The variable that says where Ray's store has the `env` of a backend's client."""
+KEY_PREFIX = "isthmus-variables:"
+LATER = "ISTHMUS_LATER_"
+"""Begins the name of a stored variable that is only set once Python runs."""
 _IS_DONE = "ISTHMUS_RUN_ENTERED"
+_HAS_VARIABLES = "ISTHMUS_HAS_VARIABLES"
+_STORE_OPTION = "--gcs-address="
+"""Only workers have it. The server of Ray Client starts in the `runtime_env` too, but runs no tasks."""
 
 
 def _start() -> None:
     if not os.environ.get(_IS_DONE):
-        os.environ[_IS_DONE] = "1"
-        runs = [json.loads(os.environ.pop(name)) for name in list(os.environ) if name.startswith(RUN)]
+        names = [name for name in os.environ if name.startswith(RUN)]
+        runs = [json.loads(os.environ[name]) for name in names]
         try:
             with open(RUN_FILE, "rb") as file:
                 run, copy = json.load(file), os.getcwd()
         except FileNotFoundError:
             run, copy = max(runs, key=lambda one: one["started"], default=None), ""
+        if not os.environ.pop(_HAS_VARIABLES, ""):
+            if run is not None:
+                _set_variables(run, runs)
+            _restart_with_stored(os.environ.get(KEY, "") if run is None else run["key"])
+        os.environ[_IS_DONE] = "1"
+        for name in names:
+            del os.environ[name]
+        for name in [name for name in os.environ if name.startswith(LATER)]:
+            os.environ[name.removeprefix(LATER)] = os.environ.pop(name)
         if run is not None:
-            _set_variables(run, runs)
             _enter(run, copy)
     _import_hidden()
+
+
+def _restart_with_stored(key: str) -> None:
+    """Start this worker again with the stored variables, since the loader, Python and Ray read some early."""
+    options = [word for word in sys.orig_argv if word.startswith(_STORE_OPTION)]
+    if not key or not options:
+        return
+    environment = dict(os.environ)
+    try:
+        from ray._raylet import GcsClient
+
+        store = GcsClient(address=options[0].removeprefix(_STORE_OPTION))
+        variables = json.loads(store.internal_kv_get((KEY_PREFIX + key).encode(), None))
+    except Exception as error:
+        # Python would go on, and tasks would run without their variables.
+        sys.stderr.write(f"isthmus: this worker cannot read its variables from Ray's store: {error!r}\n")
+        os._exit(1)
+    usual = _of_raylet()
+    for name, value in variables.items():
+        # A variable that differs from the raylet's comes from `env_vars`, which take precedence.
+        if environment.get(name) == usual.get(name):
+            environment.pop(name, None)
+            environment |= {} if value is None else {name: value}
+    os.execve(sys.executable, sys.orig_argv, environment | {_HAS_VARIABLES: "1"})
 
 
 def _set_variables(run: dict[str, Any], runs: list[dict[str, Any]]) -> None:
@@ -58,8 +97,6 @@ def _set_variables(run: dict[str, Any], runs: list[dict[str, Any]]) -> None:
     for name, value in () if has_own else run["variables"].items():
         if os.environ.get(name) == usual.get(name):
             os.environ[name] = value
-    for name in [name for name, value in os.environ.items() if value == UNSET]:
-        del os.environ[name]
 
 
 def _of_raylet() -> dict[str, str]:
