@@ -12,6 +12,7 @@ import sys
 import threading
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from multiprocessing import get_context
+from pathlib import Path
 
 import cloudpickle
 import pytest
@@ -119,9 +120,10 @@ def calls_that_may_have_seen_a_change_are_moved(folder):
 
 def a_call_that_cannot_move_keeps_its_change_until_it_ends(folder):
     before = look()
-    with meanwhile(lambda: wander(folder), look, can_move=False) as changer:
+    seen = Path(folder, "seen")
+    with meanwhile(lambda: wander(folder), lambda: seen.write_text(repr(look()[:4])), can_move=False):
         assert "may have seen the environment" in str(call(int, can_move=False))
-    assert changer.result()[:4] == ([folder, None], folder, 0o57, 1)
+    assert seen.read_text() == repr(([folder, None], folder, 0o57, 1))
     assert call(look) == before
 
 

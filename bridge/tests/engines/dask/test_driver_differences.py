@@ -2,6 +2,7 @@
 
 import json
 import logging
+import os
 import subprocess
 import sys
 import time
@@ -53,15 +54,16 @@ def test_a_program_reaches_the_cluster_that_it_names_or_makes(driving, tmp_path)
         found = [reached(distributed.Client(address)), reached(distributed.Client(scheduler_file=file))]
         with dask.config.set(scheduler_address=address):
             found.append(reached(distributed.Client()))
-        with distributed.LocalCluster(**PLACE | {"n_workers": 3}, processes=False) as own:
+        with distributed.LocalCluster(**PLACE | {"n_workers": 3}, processes=False, protocol="tcp") as own:
             found.append(len(own.workers))
             found.append(reached(distributed.Client(own)))
-        return [*found, reached(distributed.Client(**PLACE, processes=False, protocol="inproc"))]
+        with distributed.Client(**PLACE, env={"SITE": "own"}) as client:
+            return [*found, client.submit(os.getenv, "SITE").result()]
 
     with distributed.LocalCluster(**PLACE, processes=False, protocol="tcp") as other:
         (file := tmp_path / "scheduler.json").write_text(json.dumps({"address": other.scheduler_address}))
         found = driving.submit(drive, other.scheduler_address, str(file)).result()
-    assert found == [*[("tcp", True)] * 3, 3, *[("inproc", False)] * 2]
+    assert found == [*[("tcp", True)] * 3, 3, ("tcp", False), "own"]
 
 
 def test_a_resource_that_only_the_program_declares_is_named(driving):
