@@ -65,11 +65,10 @@ def test_a_consumer_gets_what_a_dict_gives(ranks, name):
 @pytest.mark.parametrize(
     "consumer", [np.array, np.mean, np.ones(3).__mul__, lambda ids: np.isin([0, 5], ids)]
 )
-def test_numpy_takes_the_ids_with_a_warning(consumer):
+def test_numpy_may_not_take_the_ids_for_the_values(consumer):
     ranks = Result(pa.table({"id": [7, 0, 1], "rank": VALUES}))
-    with pytest.warns(UserWarning, match="takes the ids of a result") as caught:
-        assert np.array_equal(consumer(ranks), consumer([7, 0, 1]))
-    assert {warning.filename for warning in caught} == {__file__}
+    with pytest.raises(TypeError, match="take the ids of a result"):
+        consumer(ranks)
 
 
 def test_a_result_is_still_a_table_and_a_selection():

@@ -55,7 +55,7 @@ def test_a_legend_has_dates_and_durations():
 
 def test_a_click_has_dates_periods_and_intervals():
     table = HOURS.assign(month=HOURS.when.dt.to_period("M"), bin=pd.cut(HOURS.y, [-1, 5, 20]))
-    row = first_row(viz.points(table, "when"))
+    row = first_row(viz.points(table, "when", details=["month", "bin"]))
     assert (row["month"], row["bin"]) == ("2024-01", "(-1, 5]")
     days = {"x": [dt.date(2024, 1, day) for day in (1, 2)], "y": [0, 1]}
     assert first_row(viz.points(days), rows=False)["x"] == "2024-01-01 00:00:00"

@@ -53,7 +53,7 @@ def cloud(client=None):
     names = [MARKUP, *map(str, range(1, len(x)))]
     kinds = [MARKUP, *["other"] * (len(x) - 1)]
     table = pa.table({"x": x, "y": y, "name": names, "kind": kinds, MARKUP: 2**62 + 1 + np.arange(len(x))})
-    return viz.points(table, "x", "y", by="kind", ids="name", client=client)
+    return viz.points(table, "x", "y", by="kind", ids="name", details=table.column_names, client=client)
 
 
 def view(axes, level, point):

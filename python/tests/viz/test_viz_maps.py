@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 import numpy as np
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from client_support import eventually
 from kit.cluster import Cluster
@@ -166,7 +167,7 @@ def test_a_killed_worker_changes_no_pixel(monkeypatch):
 @pytest.mark.usefixtures("small_tasks")
 def test_a_click_finds_the_nearest_row_and_its_cells_are_text():
     table = cloud(20_000).append_column("id", pa.array(2**63 + np.arange(20_000, dtype=np.uint64)))
-    with viz.points(pieces(table, 6), "x", "y", ids="id").serve() as served:
+    with viz.points(pieces(table, 6), "x", "y", ids="id", details=table.column_names).serve() as served:
         for row in table.take([0, 777, 19_999]).to_pylist():
             mark = clicked(served, 12, row["x"], row["y"])
             assert mark["id"] == str(2**63 + row["n"])
@@ -193,7 +194,7 @@ def test_ids_of_any_type_are_found_in_all_partitions(kind, tmp_path):
 
 def test_partitions_may_disagree_on_the_types_of_their_cells():
     parts = [pa.table({"x": [at], "y": [at], "note": [note]}) for at, note in enumerate([5, "five", None])]
-    with viz.points(parts, "x", "y").serve() as served:
+    with viz.points(parts, "x", "y", details="note").serve() as served:
         assert [dict(clicked(served, 4, at, at)["row"])["note"] for at in range(3)] == ["5", "five", ""]
 
 
@@ -313,6 +314,18 @@ def test_an_export_has_the_tiles_of_the_server_and_replaces_an_earlier_one(clust
     scene.export(folder, levels=1, rows=False)
     assert [str(path.relative_to(folder)) for path in folder.glob("*/*/*/*")] == ["tiles/0/0/0.png"]
     assert (folder / "notes.txt").exists()
+
+
+@pytest.mark.parametrize("source", ["table", "future", "file"])
+def test_a_map_has_only_the_columns_that_were_named(cluster, tmp_path, source):
+    table = pa.table({"x": [0, 1], "y": [0, 1], "kind": ["bus", "car"], "email": ["ann@shop", "bob@shop"]})
+    pq.write_table(table, tmp_path / "trips.parquet")
+    given = {"table": table, "future": cluster.put(table), "file": tmp_path / "trips.parquet"}[source]
+    scene = viz.points(given, by="kind", client=cluster)
+    scene.export(tmp_path / "map", levels=1)
+    assert not any(b"@shop" in path.read_bytes() for path in (tmp_path / "map").rglob("*.js"))
+    with scene.serve() as served:
+        assert clicked(served, 4, 0, 0)["row"] == [["x", "0"], ["y", "0"], ["kind", "bus"]]
 
 
 def test_an_interrupted_export_leaves_the_earlier_one(tmp_path, monkeypatch):

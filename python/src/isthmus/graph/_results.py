@@ -7,7 +7,6 @@ import copy
 import html
 import operator
 import sys
-import warnings
 from collections.abc import ItemsView, Iterator, Mapping, Sequence, ValuesView
 from functools import cached_property
 from types import FrameType
@@ -207,7 +206,7 @@ class Result(Table, Mapping[Any, Any]):
 
     @property
     def __array_interface__(self) -> NoReturn:
-        """Warn, because NumPy goes on to take the ids, where the values may be meant.
+        """Raise `TypeError`, because NumPy would take the ids, where the values may be meant.
 
         With `__array__` instead, pandas would no longer accept a result as the labels of an index.
         """
@@ -216,10 +215,9 @@ class Result(Table, Mapping[Any, Any]):
             level += 1
         # pandas takes a result as a dict where it wants values, and converts only labels.
         if not _module_of(sys._getframe(level)).startswith(("pandas.", "inspect", "pydoc", "rlcompleter")):
-            warnings.warn(
-                "NumPy takes the ids of a result, and not its values: pass list(result.values()) for the "
-                "values, or list(result) for the ids",
-                stacklevel=level + 1,
+            raise TypeError(
+                "NumPy would take the ids of a result, and not its values: pass list(result.values()) for "
+                "the values, or list(result) for the ids"
             )
         raise AttributeError("__array_interface__")
 

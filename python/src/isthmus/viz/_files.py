@@ -31,7 +31,7 @@ def pieces_in(source: Source, columns: Columns, rows: int, client: AnyClient | N
     if source.is_everywhere:
         yield from (Piece(one, columns, is_file=True) for one in groups)
         return
-    arguments = None if columns.details is None else columns.named, columns.by
+    arguments = columns.named, columns.by
     with stopping() as futures:
         begun = [source.submit(one.table, *arguments) for one in groups]
         futures.extend(future for future in begun if future is not None)

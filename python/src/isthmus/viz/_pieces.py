@@ -27,7 +27,7 @@ class Columns(NamedTuple):
     value: Any = None
     by: Any = None
     ids: Any = None
-    #: What a click shows. None stands for all.
+    #: What a click shows. None stands for the other columns that were named.
     details: tuple[Any, ...] | None = None
 
     @property
@@ -72,8 +72,7 @@ class Piece:
     def _table(self, *, rows: bool) -> Any:
         columns = self.columns
         if self.is_file:
-            wanted = columns.drawn if not rows else None if columns.details is None else columns.named
-            return self.source.table(wanted, columns.by)
+            return self.source.table(columns.named if rows else columns.drawn, columns.by)
         table = tables.with_index(tables.table_of(self.source), columns.named)
         tables.check_names(columns.named, tables.names_of(table))
         tables.length_of(table, columns.named)
@@ -131,12 +130,7 @@ class Piece:
             return part
         import pyarrow as pa
 
-        if isinstance(table, dict):
-            table = tables.rows_between(table, 0, len(part), len(part))
-        names = tables.names_of(table)
-        details = (
-            [one for one in names if names.count(one) == 1] if columns.details is None else columns.details
-        )
+        details = columns.named if columns.details is None else columns.details
         shown = pa.table({str(name): tables.shown(table, name) for name in details}) if details else None
         return replace(
             part, rows=shown, ids=None if columns.ids is None else tables.shown(table, columns.ids)

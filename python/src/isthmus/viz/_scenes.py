@@ -122,7 +122,7 @@ def points(data: Any, x: Column = "x", y: Column = "y", **options: Unpack[Option
         y_range: the same for y.
         same_units: whether a unit is as long along x as along y. Default: if their ranges are similar.
         ids: a column that a map writes beside single points.
-        details: the columns that a click on a map shows. Default: all; of a lazy frame, those named here.
+        details: the columns that a click on a map shows. Default: the others that are named here.
         client: a client or a view. Default: the current client, or else an embedded cluster if needed.
 
     Raises:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import operator
 import os
-import warnings
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Literal
@@ -65,14 +64,13 @@ def _check_size(layers: Sequence[Layer], width: int, height: int, *, separate: b
             )
 
 
-def _warn_of_modified(layers: Sequence[Layer]) -> None:
+def _refuse_modified(layers: Sequence[Layer]) -> None:
     pieces = (part for layer in layers for part in layer.parts if isinstance(part, Piece))
     name = next((name for piece in pieces for name in piece.modified_columns()), None)
     if name is not None:
-        warnings.warn(
-            f"the column {name!r} has been modified since the scene was made, so the result may mix its old "
-            "and new values: make the scene again, or make it from a copy of the table",
-            stacklevel=3,
+        raise ValueError(
+            f"the column {name!r} has been modified since the scene was made, so a result would mix its old "
+            "and new values: make the scene again, or make it from a copy of the table"
         )
 
 
@@ -192,7 +190,7 @@ class Scene:
         if not -len(self.layers) <= operator.index(layer) < len(self.layers):
             raise IndexError(f"there is no layer {layer} in {self!r}")
         chosen, bounds = self.layers[layer], within(self.bounds, x_range, y_range, self._times)
-        _warn_of_modified([chosen])
+        _refuse_modified([chosen])
         _check_size([chosen], width, height, separate=True)
         grid = grid_of(chosen, self._cluster, bounds, width, height, separate=True)
         if chosen.style.reduction == "category":
@@ -232,7 +230,7 @@ class Scene:
             axes: True, or the titles of x and y. They lie within the width and the height.
         """
         frame, width, height = self._view(width, height, x_range, y_range)
-        _warn_of_modified(self.layers)
+        _refuse_modified(self.layers)
         _check_size(self.layers, width, height, separate=False)
         is_exact = x_range is not None or y_range is not None or self._given[0] is not None
         size, same_units = (width, height), bool(self._true_ratio(frame))
@@ -282,7 +280,7 @@ class Scene:
         """The scene sorted in space. All its maps and exports share that."""
         from ._tiles import pyramid, world
 
-        _warn_of_modified(self.layers)
+        _refuse_modified(self.layers)
         if rows not in self._pyramids:
             ratio = None if self._true_ratio(self.frame) else self.ratio()
             square = world.World.around(self.frame, ratio, self._times)
