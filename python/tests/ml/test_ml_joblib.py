@@ -7,15 +7,16 @@ import sys
 import threading
 import time
 from multiprocessing import TimeoutError as JoblibTimeout
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
 from joblib import Parallel, delayed
+from joblib.externals.loky import get_reusable_executor
 from joblib.parallel import get_active_backend
 from kit.ctrl_c import interruptible
 
 import isthmus
-from isthmus_bridge.runtime import guests
 
 
 @pytest.fixture(autouse=True)
@@ -134,7 +135,6 @@ def test_the_name_is_registered_without_importing_joblib(first):
 import sys; {first}
 had = "joblib" in sys.modules
 import isthmus
-from isthmus_bridge.runtime import guests
 assert had == ("joblib" in sys.modules)
 import joblib
 with joblib.parallel_config(backend="isthmus", slots=7):
@@ -172,30 +172,34 @@ def test_prints_and_warnings_of_calls_are_shown(capsys):
     assert "trouble 1" in output.err
 
 
-@pytest.mark.parametrize("place", [0, 200_000, -1])
-@pytest.mark.parametrize("holder", [lambda array: array, lambda array: {"fit": [array.T]}])
-def test_a_write_to_a_large_array_is_reported_where_loky_refuses_it(caplog, place, holder):
-    def add(held, amount):
-        array = held["fit"][0] if type(held) is dict else held
-        if amount:
-            array.flat[place] += amount
-        return array.sum()
+def test_a_write_to_an_array_is_refused_where_loky_refuses_it():
+    def refuses(find, *held):
+        array = find(*held)
+        try:
+            array[0] = array[1]
+        except ValueError as error:
+            return "read-only" in str(error)
+        return False
 
-    def warns(amount, **settings):
-        guests.warn_once.cache_clear()
-        caplog.clear()
-        Parallel(2, **settings)(delayed(add)(held, amount) for _ in range(4))
-        return "has written to a large array" in caplog.text
+    def refusals(**settings):
+        calls = [delayed(refuses)(np.asarray, array) for array in arrays]
+        calls += [delayed(refuses)(lambda: large), delayed(refuses)(lambda model: model.fit[0], model)] * 2
+        return Parallel(2, **settings)(calls)
 
-    held = holder(np.ones((1_000, 500)))
-    assert not warns(0)
-    assert warns(1)
-    assert not warns(1, max_nbytes=None)
-    assert not warns(1, mmap_mode="c")
+    large = np.ones((1_000, 500))
+    model = SimpleNamespace(fit=[large.T])
+    arrays = [large, large[:, ::2], large.view("M8[s]"), np.ones(9), np.ones(100_000), np.full(200_000, None)]
+    try:
+        for settings in ({"max_nbytes": None}, {"mmap_mode": "c"}, {"max_nbytes": "1K"}, {}):
+            found = refusals(**settings)
+            assert found == refusals(backend="loky", **settings)
+    finally:
+        get_reusable_executor(reuse=True).shutdown()
+    assert found == [True] * 3 + [False] * 3 + [True] * 4
+    assert large.flags.writeable
 
 
-def test_a_write_to_a_mapped_file_is_not_reported(caplog, tmp_path):
-    guests.warn_once.cache_clear()
+def test_a_write_to_a_mapped_file_reaches_it(tmp_path):
     array = np.memmap(tmp_path / "out", "f8", "w+", shape=500_000)
     Parallel(2)(delayed(np.put)(array, place, 1) for place in range(4))
-    assert (array.sum(), caplog.text) == (4, "")
+    assert array.sum() == 4

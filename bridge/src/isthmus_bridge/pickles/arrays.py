@@ -10,8 +10,10 @@ from __future__ import annotations
 import copyreg
 import importlib
 import io
+import math
 import pickle
 import sys
+from contextvars import ContextVar
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -24,10 +26,13 @@ if TYPE_CHECKING:
 
     Reducers = dict[Any, Callable[[Any], Any]]
 
-__all__ = ["dumps", "more_reducers", "reducer_of", "reducers", "spread", "tensor_of"]
+__all__ = ["dumps", "more_reducers", "reducer_of", "reducers", "spread", "tensor_of", "writable_bytes_max"]
 
 more_reducers: Final[list[Callable[[], Reducers]]] = []
 """Functions that give reducers for other libraries. They are asked again after each import."""
+
+writable_bytes_max: Final[ContextVar[float]] = ContextVar("isthmus_writable_bytes_max", default=math.inf)
+"""The copy of a larger array arrives read-only, as joblib promises."""
 
 _modules: Final = sys.modules
 _imported: Final = _modules.keys()
@@ -97,10 +102,23 @@ def reducers() -> Reducers:
     }
 
 
+class _Reduced:
+    """Is pickled as these parts, which no reducer sees again."""
+
+    def __init__(self, parts: Any) -> None:
+        self._parts = parts
+
+    def __reduce__(self) -> Any:
+        return self._parts
+
+
 def _reduce_plain(array: Any) -> Any:
     if array.base is not None and (in_file := mapped.reduced(array)) is not None:
         return in_file
-    return array.__reduce_ex__(5) if array.nbytes < INLINE_BYTES_MAX else _reduce_array(array)
+    parts = array.__reduce_ex__(5) if array.nbytes < INLINE_BYTES_MAX else _reduce_array(array)
+    if array.nbytes <= writable_bytes_max.get() or array.dtype.hasobject:
+        return parts
+    return mapped.frozen, (_Reduced(parts),)
 
 
 def _reduce_subclass(array: Any) -> Any:
@@ -183,6 +201,9 @@ def _reduce_tensor(tensor: Any) -> Any:
     except RuntimeError:
         # This build of PyTorch does not work with the installed NumPy.
         return tensor.__reduce_ex__(5)
+    if data.nbytes > writable_bytes_max.get():
+        # PyTorch has no read-only tensors.
+        data = _Reduced(data.__reduce_ex__(5))
     return tensor_of, (data, tensor.dtype, tuple(dense.shape), back, tensor.requires_grad)
 
 

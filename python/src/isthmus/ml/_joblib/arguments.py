@@ -84,11 +84,6 @@ class SharedArguments:
         #: but a wrong answer only costs time.
         self._is_large: dict[tuple[int, type], bool | None] = {}
 
-    @property
-    def has_values(self) -> bool:
-        """Whether the calls so far have had a large value that still exists."""
-        return bool(self._weak or self._pinned)
-
     def clear(self) -> None:
         """Let the cluster free the values."""
         self._weak.clear()

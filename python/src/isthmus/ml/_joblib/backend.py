@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import hashlib
+import math
 import os
 from typing import Any
 
@@ -33,7 +34,7 @@ class IsthmusBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mi
         self._view, self._given_slots = client, slots
         self._dispatch: Dispatch | None = None
         self._initializer: Initializer | None = None
-        self._checks_writes = True
+        self._writable_bytes_max = math.inf
         self._nested: Any = None
         self._ahead = 0
         self._is_short = False
@@ -61,10 +62,9 @@ class IsthmusBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mi
             own.parallel, own._dispatch = parallel, None
             raise FallbackToBackend(own)
         self._initializer = _initializer(self.backend_kwargs | settings)
-        # With these settings, loky also lets a call write to its own copy of an array.
-        self._checks_writes = (
-            settings.get("max_nbytes", 0) is not None and settings.get("mmap_mode", "r") == "r"
-        )
+        # With other settings, loky also lets a call write to its copy of an array.
+        is_limited = settings.get("max_nbytes") is not None and settings.get("mmap_mode") == "r"
+        self._writable_bytes_max = settings["max_nbytes"] if is_limited else math.inf
         return jobs
 
     def start_call(self) -> None:
@@ -87,7 +87,7 @@ class IsthmusBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[mi
         threads, self._nested = self._thread_variables(), None
         preparation = (threads, self._initializer) if threads or self._initializer else None
         self._dispatch = Dispatch(
-            view, level, preparation, running_max, self._read_ahead, checks_writes=self._checks_writes
+            view, level, preparation, running_max, self._read_ahead, self._writable_bytes_max
         )
 
     def get_nested_backend(self) -> Any:

@@ -5,13 +5,11 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Callable, Generator
-from contextlib import ExitStack, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 from typing import Any, Final
 
 from joblib import parallel_config
 from joblib.parallel import SequentialBackend, ThreadingBackend
-
-from . import writes
 
 #: The variables that limit pools of threads, with the names of their libraries in threadpoolctl.
 _LIBRARIES: Final = {
@@ -36,18 +34,16 @@ def run_batch(calls: list[Any], level: int) -> list[Any]:
 
 
 def run_prepared_batch(
-    calls: list[Any],
-    level: int,
-    threads: dict[str, str],
-    initializer: Initializer | None,
-    checks_writes: bool = False,
+    calls: list[Any], level: int, threads: dict[str, str], initializer: Initializer | None, *_: bool
 ) -> list[Any]:
-    """Like `run_batch`, with variables that limit threads, and after the initializer."""
+    """Like `run_batch`, with variables that limit threads, and after the initializer.
+
+    Stored tasks may have one more argument.
+    """
     with _thread_limits({name: count for name, count in threads.items() if os.environ.get(name) != count}):
         if initializer is not None:
             _initialize(*initializer)
-        with writes.reported(calls) if checks_writes else nullcontext():
-            return run_batch(calls, level)
+        return run_batch(calls, level)
 
 
 def _initialize(digest: bytes, function: Callable[..., object], args: tuple[Any, ...]) -> None:

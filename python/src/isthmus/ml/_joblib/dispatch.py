@@ -11,6 +11,7 @@ from concurrent.futures import Future as LocalFuture
 from typing import Any
 
 import isthmus
+from isthmus_bridge.pickles import arrays
 
 from .._output import show_output
 from . import limits
@@ -33,10 +34,9 @@ class Dispatch:
         preparation: tuple[dict[str, str], Initializer | None] | None,
         running_max: int | None,
         ended: Callable[[], None],
-        *,
-        checks_writes: bool,
+        writable_bytes_max: float,
     ) -> None:
-        self._checks_writes = checks_writes
+        self._writable_bytes_max = writable_bytes_max
         self._view, self._level, self._preparation = view, level, preparation
         self._running_max, self._after_batch = running_max, ended
         self._arguments = SharedArguments(view.put)
@@ -79,15 +79,14 @@ class Dispatch:
 
     def _submit(self, calls: list[Any]) -> Any:
         try:
-            calls = self._arguments.in_calls(calls)
-            checks_writes = self._checks_writes and self._arguments.has_values
-            if self._preparation is None and not checks_writes:
-                future = self._view.submit(run_batch, calls, self._level)
-            else:
-                preparation = self._arguments.replaced(self._preparation or ({}, None))
-                future = self._view.submit(
-                    run_prepared_batch, calls, self._level, *preparation, checks_writes
-                )
+            preparation = self._arguments.replaced(self._preparation)
+            token = arrays.writable_bytes_max.set(self._writable_bytes_max)
+            try:
+                calls = self._arguments.in_calls(calls)
+                run = run_batch if preparation is None else run_prepared_batch
+                future = self._view.submit(run, calls, self._level, *(preparation or ()))
+            finally:
+                arrays.writable_bytes_max.reset(token)
         except Exception as error:
             # Raised in the reporting thread, it would leave the caller waiting for ever.
             return _failed(error)

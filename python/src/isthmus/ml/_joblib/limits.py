@@ -18,7 +18,3 @@ SHORT_BATCH_SECONDS: Final = 0.002
 AHEAD_PER_JOB: Final = 32
 #: In a task, how long a wait that lends the slot lasts before it takes in newer batches.
 LENDING_SECONDS: Final = 0.25
-#: loky makes a larger array read-only: the default of joblib's `max_nbytes`.
-READ_ONLY_BYTES: Final = 1 << 20
-#: So many objects of a batch are searched for such arrays, in less than a millisecond.
-CHECKED_OBJECTS_MAX: Final = 1000
