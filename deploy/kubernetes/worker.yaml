@@ -33,7 +33,8 @@ spec:
             # With IPv6, put the address in brackets.
             - --transfer-listen=tcp://$(POD_IP):7075
             - --cache-port=7074
-            - --gang-ports=7100-7199
+            # Lets PyTorch and XGBoost train across pods, through ports that have no key.
+            # - --gang-ports=7100-7199
             # For each slot. Without it, one greedy task makes the kernel kill the whole container.
             - --memory-max=2GiB
             - --object-memory=4GiB

@@ -36,6 +36,10 @@ def program(*ways):
     def add(rank, way):
         if way == "exchange":
             return sum(rank.exchange(rank.index + 1))
+        if way == "listening":
+            import psutil
+
+            return [one.laddr.ip for one in psutil.Process().net_connections() if one.status == "LISTEN"]
         if way == "xgboost":
             with rank.xgboost():
                 import numpy as np
@@ -59,7 +63,7 @@ def program(*ways):
     def attempt(rank, way):
         try:
             return add(rank, way)
-        except isthmus.ClusterError as error:
+        except (isthmus.ClusterError, ValueError) as error:
             return str(error)
 
     with connect() as client:
@@ -75,13 +79,23 @@ def test_named_ports_are_all_that_a_gang_needs(lab, library):
 
 @pytest.mark.parametrize("library", ["xgboost", TORCH])
 def test_closed_ports_are_an_error_with_the_address_for_those_who_need_them(lab, library):
-    start(lab)
+    start(lab, "--gang-ports", "7200-7205")
     running = lab["laptop"].call(program, "exchange", "socket", library)
     addresses = "|".join(lab[name].address for name in ("w1", "w2"))
     for total, *errors in running.result():
         assert total == 3
         for text in [*errors, running.says("cannot connect to each other")]:
             assert re.search(rf"cannot reach rank \d at ({addresses}):\d+ .*--gang-ports", text)
+
+
+@pytest.mark.parametrize("library", ["xgboost", TORCH])
+def test_without_named_ports_nothing_listens_in_the_network(lab, library):
+    start(lab)
+    running = lab["laptop"].call(program, "exchange", "listening", "socket", library)
+    for total, addresses, *errors in running.result():
+        assert total == 3
+        assert set(addresses) <= {"127.0.0.1"}
+        assert all("start each worker with --gang-ports" in text for text in errors)
 
 
 @pytest.mark.parametrize("ports", ["7100", "7100-7101", "7199-7100", "0-9", "7100-70000", "a-b"])

@@ -23,7 +23,7 @@ needs_torch = pytest.mark.needs(*() if find_spec("torch") else ["torch"])
 
 
 def run_apart(check):
-    """The libraries may listen on all addresses, so they get a network with only loopback."""
+    """A fault would make the libraries listen on all addresses, so they get a network with only loopback."""
     # The tracker of XGBoost 2.1 does not start without a route.
     script = 'ip link set lo up && ip route add default dev lo && exec "$@"'
     apart = ["unshare", "-rn", "sh", "-c", script, "sh"]
@@ -34,7 +34,7 @@ def run_apart(check):
     assert done.returncode == 0, done.stderr
 
 
-def test_xgboost_goes_on_from_its_checkpoint():
+def test_xgboost_goes_on_from_its_checkpoint_and_listens_only_on_loopback():
     run_apart(check_xgboost)
 
 
@@ -60,6 +60,7 @@ def check_xgboost():
         done = model.num_boosted_rounds() if model else 0
         with rank.xgboost():
             assert xgboost.collective.get_rank() == rank.index
+            assert listening() == {"127.0.0.1"}
             data = xgboost.DMatrix(rows[mine], labels[mine])
             return done, xgboost.train(parameters, data, 10 - done, xgb_model=model, callbacks=[Checkpoint()])
 

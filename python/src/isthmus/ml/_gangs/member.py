@@ -19,7 +19,7 @@ import isthmus
 from . import limits, network, ports, torch_store
 from .rank import Place, Rank, Verb
 
-_INTERFACES: Final = ("GLOO_SOCKET_IFNAME", "NCCL_SOCKET_IFNAME")
+_INTERFACES: Final = ("GLOO_SOCKET_IFNAME", "NCCL_SOCKET_IFNAME", "TP_SOCKET_IFNAME")
 
 
 class GangMember:
@@ -51,18 +51,20 @@ class GangMember:
         """Only for rank 0: its address, the port of PyTorch's store, and a free port."""
         host = network.own_address(sites, 0)
         ports.confine()
-        store_port = torch_store.listen(host, self._requests.put)
-        with ports.listen(host) as free:
+        bound = network.LOOPBACK if network.is_closed(sites) else host
+        store_port = torch_store.listen(bound, self._requests.put)
+        with ports.listen(bound) as free:
             return host, store_port, free.getsockname()[1]
 
     def join(self, place: Place, sites: list[network.Site], store_port: int) -> ports.Address | None:
         """Set the variables of `torchrun`, before a library is imported that reads them.
 
-        If there are ranks on other machines, returns a port for them to try.
+        If ranks on other machines may connect, returns a port for them to try.
         """
         self._place, self._store_port = place, store_port
         ports.confine(spared=place.port)
-        own = network.own_address(sites, place.number)
+        is_closed = network.is_closed(sites)
+        own = network.LOOPBACK if is_closed else network.own_address(sites, place.number)
         torch_store.serve_other_ports(store_port, own, self._check_for_torch)
         variables = {
             "RANK": place.number,
@@ -71,7 +73,8 @@ class GangMember:
             "LOCAL_RANK": 0 if isthmus.get_devices() else place.local_index,
             "LOCAL_WORLD_SIZE": place.local_size,
             "MASTER_ADDR": place.host,
-            "MASTER_PORT": store_port,
+            # At a closed port, PyTorch would try for half an hour, also in a program that the rank starts.
+            "MASTER_PORT": network.CLOSED if is_closed else store_port,
             "TORCHELASTIC_USE_AGENT_STORE": True,
         }
         os.environ.update({name: str(value) for name, value in variables.items()})
@@ -79,7 +82,9 @@ class GangMember:
         for name in _INTERFACES:
             if interface is not None and (place.local_size == place.size or name not in os.environ):
                 os.environ[name] = interface
-        if place.local_size == place.size:
+        if is_closed:
+            self._unreached = {0: network.CLOSED}
+        if is_closed or place.local_size == place.size:
             return None
         self._probed = ports.listen(own)
         return own, self._probed.getsockname()[1]
@@ -126,7 +131,7 @@ class GangMember:
         # Ranks that were given another interface use a network that has not been tried.
         is_tried = all(os.environ.get(name) == self._interface for name in _INTERFACES)
         for index, why in self._unreached.items():
-            if is_tried or (index, port) == (0, self._store_port):
+            if is_tried or why == network.CLOSED or (index, port) == (0, self._store_port):
                 raise isthmus.ClusterError(why)
 
     def _ask(self, verb: Verb, data: bytes) -> Any:

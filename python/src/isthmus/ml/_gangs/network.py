@@ -16,6 +16,13 @@ from isthmus import ClusterError
 LOOPBACK: Final = "127.0.0.1"
 #: A variable of a worker: its address for ranks on other machines.
 HOST_VARIABLE: Final = "ISTHMUS_GANG_HOST"
+#: A variable of a worker, which has checked it: FIRST-LAST.
+PORTS_VARIABLE: Final = "ISTHMUS_GANG_PORTS"
+#: Why the ranks of a gang that `is_closed` have no ports. Python's error for `int(CLOSED)` shows all of it.
+CLOSED: Final = (
+    "the ranks are on several machines, and their ports would have no key. If you trust the network, start "
+    "each worker with --gang-ports FIRST-LAST"
+)
 #: The request of `ioctl` for the address of an interface.
 _SIOCGIFADDR: Final = 0x8915
 
@@ -27,6 +34,8 @@ class Site(NamedTuple):
     machine: str
     #: Its address for other machines; None if its worker reaches the scheduler without a network.
     address: str | None
+    #: Whether its worker has named ports that ranks may open to other machines.
+    is_open: bool = False
 
 
 def site() -> Site:
@@ -38,7 +47,13 @@ def site() -> Site:
     except OSError:
         machine = socket.gethostname()
     schedulers = [host for host, _, _ in _schedulers()]
-    return Site(machine, os.environ.get(HOST_VARIABLE) or _address_towards(schedulers))
+    address = os.environ.get(HOST_VARIABLE) or _address_towards(schedulers)
+    return Site(machine, address, bool(os.environ.get(PORTS_VARIABLE)))
+
+
+def is_closed(sites: list[Site]) -> bool:
+    """Whether the ranks would need ports in the network, which not all of their workers allow."""
+    return len({one.machine for one in sites}) > 1 and not all(one.is_open for one in sites)
 
 
 def _schedulers() -> list[tuple[str, str, str]]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pickle
 from collections.abc import Callable, Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from typing import Any, Final, Literal, NamedTuple, TypeVar
 
@@ -12,6 +12,8 @@ import cloudpickle
 
 from isthmus import ClusterError
 from isthmus_bridge.base import advice, oldest
+
+from . import ports
 
 T = TypeVar("T")
 
@@ -68,7 +70,7 @@ class Rank:
 
     @property
     def port(self) -> int:
-        """A port that was free at `host` when the gang started. `ClusterError` if a firewall closes it."""
+        """A port that was free at `host` when the gang started. `ClusterError` if it is closed."""
         if 0 in self._unreached:
             raise ClusterError(self._unreached[0])
         return self._port
@@ -105,7 +107,8 @@ class Rank:
     def xgboost(self) -> Generator[None]:
         """Inside this block, XGBoost's matrices and `train` span all ranks, each with its own rows.
 
-        The tracker listens at `host`. The ranks listen on all addresses, for which XGBoost has no setting.
+        On one machine, everything listens on 127.0.0.1. On several, the workers need `--gang-ports`. The
+        tracker then listens at `host`, and the ranks on all addresses.
         """
         if self._unreached:
             raise ClusterError(self._unreached[min(self._unreached)])
@@ -126,7 +129,8 @@ class Rank:
         meeting = self.exchange(served.worker_args() if served else {})[0]
         # The tracker sorts these ids as texts.
         context = collective.CommunicatorContext(**meeting, dmlc_task_id=f"{self.index:08}")
-        context.__enter__()
+        with ports.on_loopback() if self.local_size == self.size else nullcontext():
+            context.__enter__()
         yield
         # Not after an error: this waits for the others, and the gang is stopped anyway.
         context.__exit__()
