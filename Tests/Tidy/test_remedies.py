@@ -14,7 +14,7 @@ PYTHON_SPELLING = re.compile(
     r"""Client\(\w+=|\w=(True|False|\[|")|py_modules|working_dir|backend_options|restart_executors"""
 )
 #: These are written to logs, are about Ray's own options, or are programs.
-OTHERS = ("has results of an older release", "asyncio.to_thread", "Ray refuses its options", "\nimport os")
+OTHERS = ("asyncio.to_thread", "Ray refuses its options", "\nimport os")
 OTHERS += ("run_name=",)
 #: This is advice for Python source, whichever client calls it.
 OTHERS += (", columns=[",)

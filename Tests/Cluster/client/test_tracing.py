@@ -7,7 +7,6 @@ import contextlib
 import os
 import subprocess
 import sys
-import threading
 import time
 from fractions import Fraction
 
@@ -222,16 +221,23 @@ def test_context_is_no_part_of_a_cached_key(client, receiver, function, tmp_path
             assert (future.result(SECONDS), future.outcome.detail == "cached") == (["a", "b"], is_hit)
 
 
-def test_a_cached_call_warns_once_of_context_beyond_a_trace(client, receiver, tmp_path, caplog, monkeypatch):
-    monkeypatch.setattr("isthmus_bridge.tasks.hooks._has_warned_of_key", threading.Event())
-    cached = client.options(cache=str(tmp_path))
-    with receiver.request():
-        cached.submit(abs, -1).result(SECONDS)
-    assert "cached call" not in caplog.text
-    for tenant in ("north", "south"):
+@pytest.mark.parametrize("is_directory", [False, True])
+def test_calls_with_different_headers_do_not_share_a_cached_result(client, receiver, tmp_path, is_directory):
+    def drawn(tenant):
         hooks.add(Fixed(tenant))
-        cached.submit(abs, -1).result(SECONDS)
-    assert caplog.text.count("cached call (fixed)") == 1
+        with receiver.request():
+            # After so many hits, the client answers without a task.
+            *_, single = [cached.submit(os.urandom, 8).result(SECONDS) for _ in range(4)]
+            in_swift = cached.submit(swift("draw"), {str(is_directory): 1}).result(SECONDS)
+            mapped = list(cached.map(os.urandom, [10, 11], chunksize=2))
+            return single, *in_swift, *mapped, pipeline.run(client=client)["step"]
+
+    cached = client.options(cache=not is_directory or tmp_path)
+    pipeline = isthmus.ml.Pipeline(tmp_path / "pipeline")
+    pipeline.step(lambda: os.urandom(8), name="step")
+    north, south = drawn("north"), drawn("south")
+    assert set(north).isdisjoint(south)
+    assert drawn("north") == north
 
 
 def test_definitions_and_options_do_not_grow(client):

@@ -112,7 +112,6 @@ def test_workers_do_what_needs_kernels(machines):
 
 def test_steps_run_where_their_files_and_values_are(machines):
     def program():
-        import warnings
         from pathlib import Path
 
         from isthmus._services.places import finding
@@ -123,7 +122,7 @@ def test_steps_run_where_their_files_and_values_are(machines):
         pipeline.step(
             lambda: Path("~/edited/n.txt").expanduser().read_text(), name="far", files="~/edited/*.txt"
         )
-        pipeline.step(lambda clash: clash.read_text(), name="warned")
+        pipeline.step(lambda clash: clash.read_text(), name="clashing")
 
         @pipeline.step(affinity={"host": "w2"})
         def written(sent, far):
@@ -132,15 +131,23 @@ def test_steps_run_where_their_files_and_values_are(machines):
 
         for name in "abc":
             pipeline.step(lambda written: written.read_text(), name=name, version=name)
-        with connect(), warnings.catch_warnings(record=True) as said:
+        with connect():
             for turn in range(4):
                 if turn == 2:
                     pause("edit")
                 if turn == 3:
                     pipeline.clear()
                 run = pipeline.run(own={"in": [Path("own")]}, clash=Path("/tmp/both/n.txt"))
-                runs.append((len(run.computed), {run[name] for name in "abc"}, run["warned"]))
-            assert "is not the same on all machines" in str(said[0].message)
+                runs.append((len(run.computed), {run[name] for name in "abc"}, run["clashing"]))
+            pipeline.step(lambda written: written.read_text(), name="apart", affinity={"host": "w1"})
+            for target, words in [
+                ("clashing", "not the same on all machines"),
+                ("apart", "without /tmp/model"),
+            ]:
+                try:
+                    pipeline.run(own={"in": [Path("own")]}, clash=Path("/tmp/split/n.txt"), targets=target)
+                except isthmus.ClusterError as error:
+                    runs.append(words in str(error))
             pipeline.step(lambda own: (own / "out").touch(), name="sent")
             try:
                 pipeline.run(own=Path("own"), targets="sent")
@@ -154,7 +161,7 @@ def test_steps_run_where_their_files_and_values_are(machines):
     with process.paused("edit"):
         fill(machines["laptop"].home / "own", 3)
         fill(machines["w2"].home / "edited", 4)
-    runs = [(7, {"12"}, "7"), (0, {"12"}, "7"), (6, {"34"}, "7"), (7, {"34"}, "7")]
+    runs = [(7, {"12"}, "6"), (0, {"12"}, "6"), (6, {"34"}, "6"), (7, {"34"}, "6"), True, True]
     assert process.result() == (runs, True)
 
 

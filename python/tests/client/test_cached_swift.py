@@ -70,7 +70,7 @@ def test_a_call_runs_again_if_its_file_has_changed_or_gone(cached, tmp_path, way
     assert trained(0.1) == (AGAIN, 0.1)
 
 
-def test_calls_that_write_one_file_at_the_same_time_are_reported(client, tmp_path, caplog):
+def test_calls_that_write_one_file_at_the_same_time_are_not_reused(client, tmp_path):
     def written(rate):
         future = client.options(cache=True).submit(isthmus.swift("writeAndWait"), model, rate)
         assert client.event(rate).wait(60)
@@ -80,7 +80,9 @@ def test_calls_that_write_one_file_at_the_same_time_are_reported(client, tmp_pat
     futures = [written("0.1"), written("0.5")]
     client.event(model).set()
     assert [future.result() for future in futures] == [True, True]
-    assert f"cached calls have written {model} at the same time" in caplog.text
+    assert f"has written {model} too" in "".join(future.outcome.detail for future in futures)
+    for rate in ("0.1", "0.5"):
+        assert (written(rate).result(), Path(model).read_text()) == (True, rate)
     alone = written("0.7")
     assert (alone.result(), alone.outcome.detail) == (True, "")
 
@@ -101,7 +103,7 @@ def test_a_file_or_folder_among_the_arguments_is_an_input(cached, tmp_path, file
         assert [detail(), detail()] == [f"{AGAIN}{tmp_path}/data has changed", "cached"]
 
 
-def test_a_function_that_reads_a_cache_or_calls_an_actor_is_reported(client, caplog):
+def test_a_function_that_reads_a_cache_or_calls_an_actor_needs_a_lifetime(client):
     def detail(function, *args, **options):
         future = client.options(cache=True, **options).submit(isthmus.swift(function), *args)
         future.result()
@@ -109,11 +111,11 @@ def test_a_function_that_reads_a_cache_or_calls_an_actor_is_reported(client, cap
 
     prices = client.cache("prices").name
     assert detail("doubleInCache", prices, "milk", cache_ttl=60) == detail("computeInCache", prices) == ""
-    detail("doubleInCache", prices, "tea")
-    assert 'the cached function doubleInCache reads the cache "prices", but' in caplog.text
+    assert detail("doubleInCache", prices, "milk", cache_ttl=60) == "cached"
+    assert 'not stored: the call reads the cache "prices"' in detail("doubleInCache", prices, "milk")
     assert detail("askActor", "nobody") == ""
     with client.actor(str, "tea", name="shared"):
-        assert "the cached function askActor calls the actor" in detail("askActor", "shared")
+        assert "not stored: the call calls the actor" in detail("askActor", "shared")
 
 
 @pytest.mark.parametrize("refreshes", [False, True])
@@ -139,12 +141,13 @@ def test_an_earlier_call_of_another_cluster_does_not_overwrite_a_refresh(client,
     assert list((tmp_path / "results").iterdir()) == []
 
 
-def test_a_folder_that_is_too_large_to_compare_is_named(client, tmp_path, caplog):
+def test_a_folder_that_is_too_large_to_compare_is_a_miss(client, tmp_path):
     (tmp_path / "first").touch()
     for number in range(10_000):
         (tmp_path / str(number)).hardlink_to(tmp_path / "first")
-    client.options(cache=True).submit(draw, {str(tmp_path): 1}).result()
-    assert f"a cached call names {tmp_path}, which has more than" in caplog.text
+    future = client.options(cache=True).submit(draw, {str(tmp_path): 1})
+    future.result()
+    assert f"not stored: the call names {tmp_path}, which has more than" in future.outcome.detail
 
 
 def library_of_executor(name):
@@ -170,8 +173,8 @@ def test_results_belong_to_the_variables_and_libraries_of_the_executor(tmp_path,
     (tmp_path / "lib").mkdir()
     copy = Path(shutil.copy(library_of_executor("libm.so"), tmp_path / "lib"))
     assert detail(BLEND_STRENGTH=1, BLEND_RECIPE_FILE_PATH=recipe) == ""
-    assert detail(NUMBER_OF_THIS_LOGIN=2, HOSTNAME="other", LD_LIBRARY_PATH=copy.parent) == "cached"
-    assert detail(BLEND_STRENGTH=2) == ""
+    assert detail(SSH_TTY=2, HOSTNAME="other", LD_LIBRARY_PATH=copy.parent) == "cached"
+    assert detail(NAMED_NOWHERE_IN_THE_EXECUTABLE=2) == ""
     recipe.write_text("coffee")
     assert detail() == f"{AGAIN}{recipe} has changed"
     with copy.open("ab") as file:

@@ -242,21 +242,14 @@ def test_a_path_counts_as_the_workers_see_it(project: Project, tmp_path: Path) -
     assert found == [(6, 6, 2), (6, 6, 0), (600, 600, 2)]
 
 
-def test_older_results_get_a_fingerprint(project: Project, tmp_path: Path, caplog: Any) -> None:
+def test_an_older_result_that_could_miss_an_edit_is_not_used(project: Project, tmp_path: Path) -> None:
     text = "def f(n): return globals()['RATE']\nRATE = "
     function = project.load("edited_older", text + "1").f
     hasher = KeyHasher()
     hasher.add([("", function), ("", ())])
-    for n in range(3):
-        key = hashlib.sha256(encoded((sys.version_info[:2], hasher.digest(), ())) + encoded((n,)))
-        Directory(str(tmp_path)).put(key.hexdigest(), entries.dump("old", ()))
-    assert {project.call(function, n, cache=tmp_path) for n in (0, 0, 1)} == {("old", "cached")}
-    assert caplog.text.count("cache_refresh=True") == 1
-    project.write("edited_older", text + "2")
-    project.client.restart_executors()
-    assert project.call(function, 0, cache=tmp_path) == (2, "")
-    project.client.options(cache=tmp_path).clear_cached(function)
-    assert project.call(function, 2, cache=tmp_path) == (2, "")
+    key = hashlib.sha256(encoded((sys.version_info[:2], hasher.digest(), ())) + encoded((0,)))
+    Directory(str(tmp_path)).put(key.hexdigest(), entries.dump("old", ()))
+    assert project.call(function, 0, cache=tmp_path) == (1, "")
 
 
 def test_a_library_is_what_has_a_distribution(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import sqlite3
 import subprocess
@@ -117,22 +118,51 @@ def test_a_file_that_changes_during_the_call_is_named(cluster: Client, tmp_path:
     assert f"not stored: OSError: {file} has changed" in str(future.outcome)
 
 
-def test_a_list_of_files_that_is_too_long_to_search_is_reported(tmp_path: Path) -> None:
+def test_a_list_of_files_that_is_too_long_to_search_is_not_trusted(tmp_path: Path) -> None:
     names = [str(tmp_path / str(number)) for number in range(10_001)]
-    for existing, values, warns in [(1, names, False), (2, names[:100], False), (2, names, True)]:
+    for existing, values, is_doubted in [(1, names, False), (2, names[:100], False), (2, names, True)]:
         Path(names[existing]).touch()
         watch = Watch(len, [values])
         watch.inputs()
-        assert ("more than 10,000 values" in watch.warning) == warns
+        assert ("more than 10,000 values" in watch.doubt(())) == is_doubted
 
 
-def test_a_variable_counts_and_is_not_stored(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("SHOP_REGION", "north")
-    entry = inputs.attached(Entry(b"N."), Watch(lambda: os.getenv("SHOP_REGION"), ()).inputs())
-    assert inputs.checked(entry) == Entry(b"N.")
-    assert b"north" not in entry.data
-    monkeypatch.setenv("SHOP_REGION", "south")
-    assert inputs.checked(entry) == "the variable SHOP_REGION"
+def variable_readers() -> dict[str, Callable[[str], Any]]:
+    @functools.cache
+    def remembered() -> str | None:
+        return os.getenv("SHOP_REGION")
+
+    return {
+        "an item": lambda name: os.environ["SHOP_" + name],
+        "getenv": lambda name: os.getenv(f"SHOP_{name}"),
+        "bytes": lambda name: os.environb.get(f"SHOP_{name}".encode()),
+        "a missing one": lambda name: f"SHOP_NEW_{name}" in os.environ,
+        "the names": lambda _: sorted(one for one in os.environ if one.startswith("SHOP_")),
+        "a copy": lambda name: os.environ.copy()["SHOP_" + name],
+        "a library": lambda name: os.path.expandvars("$SHOP_" + name),
+        "a program": lambda name: subprocess.check_output(f"echo $SHOP_{name}", shell=True),
+        "a memo": lambda _: remembered(),
+        "a memo that is filled": lambda _: [remembered()],
+        "a function of Python": os.getenv,
+    }
+
+
+def test_each_variable_that_is_read_counts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def hits(**variables: str) -> list[str]:
+        for name, value in variables.items():
+            monkeypatch.setenv(name, value)
+        with Client(slots=1) as client:
+            cached = client.options(cache=tmp_path)
+            futures = {way: cached.submit(read, "REGION") for way, read in readers.items()}
+            client.gather(futures)
+            return [way for way, future in futures.items() if future.outcome.detail == "cached"]
+
+    readers = variable_readers()
+    assert hits(SHOP_REGION="north") == []
+    assert hits() == list(readers)
+    assert {"an item", "getenv", "a missing one", "a library"} <= set(hits(OTHER_SHOP="unread"))
+    assert hits(SHOP_REGION="south", SHOP_NEW_REGION="east", REGION="west") == []
+    assert not any(b"south" in file.read_bytes().partition(b"]]\n")[0] for file in tmp_path.iterdir())
 
 
 def test_version_1_is_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -141,3 +171,11 @@ def test_version_1_is_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.chdir(tmp_path)
     Path("a").write_text("abc")
     assert inputs.checked(Entry(stored)) == Entry(b"N.")
+
+
+@pytest.mark.parametrize("kind", ["network", "program", "untracked"])
+def test_a_stored_unseen_input_is_a_hit_only_if_it_is_trusted(kind: str) -> None:
+    stored = Entry(b'\0inputs 1 [["%s", "", "unseen"]]\nN.' % kind.encode())
+    assert inputs.checked(stored, [kind]) == Entry(b"N.")
+    assert isinstance(inputs.checked(stored), str)
+    assert inputs.checked(Entry(b'\0inputs 1 [["environment", "", "0"]]\nN.')) == "the environment"

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 import isthmus
-from isthmus_bridge.runtime import guests
 
 
 @pytest.fixture(scope="module")
@@ -113,17 +112,15 @@ def test_a_library_that_a_library_requires_counts(client, temporary):
         assert call(client, rate) == (version, "cached")
 
 
-def test_a_read_of_a_cache_or_a_call_of_an_actor_is_reported_once(client, caplog):
-    def warnings(function, **options):
-        guests.warn_once.cache_clear()
-        caplog.clear()
-        list(client.options(cache=True, **options).map(function, range(4), chunksize=2))
-        return [message.partition(", but")[0].rpartition("> ")[2] for message in caplog.messages]
-
+def test_a_read_of_a_cache_or_an_actor_is_reused_only_with_a_lifetime(client):
     cache = client.cache("rates")
-    assert warnings(lambda _: cache.get("rate")) == ["reads the cache 'rates'"]
-    assert warnings(lambda _: "rate" in cache) == ["reads the cache 'rates'"]
-    assert warnings(lambda _: cache.get("other"), cache_ttl=60) == []
-    assert warnings(lambda _: cache.put("last", cache.get_or_compute("rate", int))) == []
     with client.actor(dict) as actor:
-        assert warnings(lambda n: actor.get(n).result()) == ["calls the actor dict"]
+        for read in (lambda: cache.get("rate"), lambda: actor.get("rate").result()):
+            for rate in (1, 2):
+                cache.put("rate", rate)
+                actor.update(rate=rate).result()
+                value, detail = call(client, read)
+                assert (value, "or set cache_ttl" in detail) == (rate, True)
+                assert call(client, read, cache_ttl=3600) == (1, "" if rate == 1 else "cached")
+    computed = [call(client, lambda: cache.get_or_compute("other", int)) for _ in range(2)]
+    assert computed == [(0, ""), (0, "cached")]

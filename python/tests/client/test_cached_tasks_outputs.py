@@ -164,7 +164,7 @@ def test_the_script_of_a_child_process_is_an_input(client):
         assert future.result() == str(number)
 
 
-def test_a_folder_that_is_too_large_to_compare_is_named(client, caplog):
+def test_a_folder_that_is_too_large_to_compare_is_a_miss_unless_a_step_declares_it(client, tmp_path):
     def limit(count):
         from isthmus_bridge.tasks.cached import inputs
 
@@ -174,10 +174,14 @@ def test_a_folder_that_is_too_large_to_compare_is_named(client, caplog):
     Path("many/one").mkdir(parents=True)
     before = client.submit(limit, 0).result()
     try:
-        assert client.options(cache=True).submit(len, "many").result() == 4
+        future = client.options(cache=True).submit(len, "many")
+        assert future.result() == 4
+        pipeline = isthmus.ml.Pipeline(tmp_path)
+        pipeline.step(lambda folder: folder.name, name="named")
+        assert [pipeline.run(folder=Path("many"), client=client).computed for _ in "12"] == [["named"], []]
     finally:
         client.submit(limit, before).result()
-    assert "a cached call names many, which has more than" in caplog.text
+    assert "not stored: the call names many, which has more than" in future.outcome.detail
 
 
 def test_a_step_that_is_cached_by_other_tasks_checks_its_files_too(client, tmp_path):

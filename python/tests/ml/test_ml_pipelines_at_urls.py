@@ -1,5 +1,7 @@
 """Runs that start together at one URL each keep their record. url_program.py has S3 through Arrow."""
 
+import socket
+import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -63,11 +65,32 @@ def test_a_record_that_was_read_in_part_is_read_again(cluster, url):
         assert len(reader.runs()) == count
 
 
-def test_a_url_that_a_step_does_not_track_is_named(cluster, tmp_path, caplog):
-    pipeline = isthmus.ml.Pipeline(tmp_path)
-    pipeline.step(lambda source: len(source), name="untracked")
-    pipeline.step(lambda source: len(source), name="tracked", version=1)
-    pipeline.run(source=f"memory://someone:hush@{tmp_path}", client=cluster)
-    assert "'untracked' is not computed again" in caplog.text
-    assert "'tracked'" not in caplog.text
+def test_a_step_that_reads_a_url_or_runs_a_program_needs_a_version_or_a_lifetime(cluster, tmp_path, caplog):
+    def connects(port):
+        socket.create_connection(("127.0.0.1", port)).close()
+
+    def runs(path):
+        return subprocess.check_output(["echo", path.name])
+
+    steps = {
+        "takes": lambda source: len(source),
+        "names": lambda: len("s3://shop/prices"),
+        "connects": connects,
+        "runs": runs,
+        "decorated": isthmus.task(retries=1)(runs),
+    }
+    pipeline = isthmus.ml.Pipeline(tmp_path / "pipeline")
+    pipeline.step(lambda: subprocess.check_output(["uname"]), name="examines")
+    for name, function in steps.items():
+        pipeline.step(function, name=f"{name} version", version=1)
+        pipeline.step(function, name=f"{name} lifetime", cache_ttl=3600)
+        pipeline.step(function, name=name)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        for _ in range(2):
+            run = pipeline.run(
+                source="memory://someone:hush@a", port=port, path=tmp_path / "a", client=cluster
+            )
+    assert sorted(run.computed) == sorted(steps)
+    assert "runs a program, where a change would not be noticed. Give the step a version" in caplog.text
     assert "hush" not in caplog.text

@@ -30,3 +30,5 @@ class Plan(NamedTuple):
     remarks: bytes = b""
     searching: tuple[Any, ...] = ()
     texts: tuple[str, ...] = ()
+    trusted: tuple[str, ...] | None = None
+    """For a step of a pipeline: the kinds and names of unseen inputs that do not prevent a hit."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import logging
 import os
 import pkgutil
 import threading
@@ -25,11 +24,12 @@ __all__ = [
     "Hook",
     "add",
     "around",
+    "arrived_key",
     "envelope",
     "name_of",
     "pinned",
     "remove",
-    "warn_if_not_in_key",
+    "sent_key",
 ]
 
 VARIABLE: Final = "ISTHMUS_HOOKS"
@@ -67,7 +67,7 @@ class Hook(Protocol):
 
 _lock = threading.RLock()
 _called: set[str] = set()
-_has_warned_of_key = threading.Event()
+_arrived: ContextVar[Mapping[str, str] | None] = ContextVar("isthmus_arrived", default=None)
 _pinned: ContextVar[dict[str, str] | None] = ContextVar("isthmus_headers", default=None)
 
 
@@ -116,19 +116,19 @@ def envelope(name: str | None = None, queue: str | None = None) -> bytes:
     return envelopes.pack({"headers": headers, "name": name, "queue": queue, "sent": time.time()})
 
 
-def warn_if_not_in_key() -> None:
-    """Call this for a cached call. Once per process, it names the headers that its key leaves out."""
-    if _has_warned_of_key.is_set():
-        return
+def sent_key() -> list[tuple[str, str]]:
+    """The headers that count in the key of a cached call which is submitted now."""
     headers = _pinned.get()
-    names = (_headers() if headers is None else headers).keys() - _TRACE_HEADERS
-    if names:
-        _has_warned_of_key.set()
-        logging.getLogger("isthmus").warning(
-            "the context of a cached call (%s) is not part of its key, so calls with another context get the "
-            "same result. If the result depends on the context, pass that as an argument",
-            ", ".join(sorted(names)),
-        )
+    return _keyed(_headers() if headers is None else headers)
+
+
+def arrived_key() -> list[tuple[str, str]]:
+    """The same for the running task, also if this process has no hook."""
+    return _keyed(_arrived.get() or {})
+
+
+def _keyed(headers: Mapping[str, str]) -> list[tuple[str, str]]:
+    return sorted(header for header in headers.items() if header[0] not in _TRACE_HEADERS)
 
 
 def pinned() -> Callable[[], contextlib.AbstractContextManager[None]]:
@@ -183,6 +183,7 @@ def around(fields: dict[str, Any], receiver: str, task: str | None, attempt: int
         if task is None:
             yield
             return
+        stack.callback(_arrived.reset, _arrived.set(arrival.headers))
         errors: list[BaseException] = []
         token = element_errors.set(errors)
         try:

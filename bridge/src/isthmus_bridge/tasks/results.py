@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 __all__ = [
     "CACHED",
     "COMPUTED_AGAIN",
+    "NOT_STORED",
     "Detailed",
     "NotSerializableError",
     "Part",
@@ -44,6 +45,9 @@ CACHED = "cached"
 
 COMPUTED_AGAIN = "computed again: "
 """Begins the detail that says why a stored result was not used."""
+
+NOT_STORED = "the result was not stored: "
+"""Begins the detail that says why a result will not be reused."""
 
 
 class Detailed:

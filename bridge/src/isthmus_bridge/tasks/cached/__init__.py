@@ -5,6 +5,7 @@ A result is returned but not stored in these cases, which `outcome.detail` names
 - A library, extension module or archive has changed on disk while the executor was running.
 - The call can submit tasks, and one of its modules is newer than the executor, so other executors may have a
   different version.
+- The call has no `cache_ttl`, and reads a cache, calls an actor, or names more files than can be compared.
 - The results were cleared meanwhile, or an equal call stored its result first or began a refresh later.
 - Another process changed a file after the call opened it, or another cached call wrote one of its outputs at
   the same time. That check covers the first 64 files, for one user and one temporary folder.

@@ -6,8 +6,6 @@ import contextlib
 import errno
 import fcntl
 import io
-import itertools
-import logging
 import os
 import stat
 import struct
@@ -30,8 +28,6 @@ _FACTS: Final = struct.Struct("<32sII")
 _NAMES_CLASSES: Final = 1
 #: Begins the last part, whose rest is the fingerprint. Version 1 has no such part.
 _TIME: Final = struct.Struct("<d")
-#: So many names tell whether an older release has filled a directory, which may have millions.
-_NAMES_SAMPLED: Final = 1000
 #: How often a coroutine tries a lock again. An event loop cannot wait for one.
 _LOCK_POLL_SECONDS: Final = 0.05
 #: A path that fails like this may be right on the client's machine. Other errors are mistakes, or pass.
@@ -91,27 +87,6 @@ class Directory:
     def drop_older(self, key: str) -> None:
         """Remove a result of version 1, which would otherwise be taken for that of edited code too."""
         _remove(f"{self._path}/{key}.result")
-
-    def has_older(self) -> bool:
-        """Whether results of version 1 are seen at a glance."""
-        with contextlib.suppress(OSError), os.scandir(self._path) as files:
-            names = (file.name for file in itertools.islice(files, _NAMES_SAMPLED))
-            return any(name.partition(".")[2] == "result" for name in names)
-        return False
-
-    def warn_of_older(self) -> None:
-        """Warn, unless any process has done so for this directory."""
-        with contextlib.suppress(OSError):
-            try:
-                os.close(self._create(f"{self._path}/warned", os.O_EXCL))
-            except FileExistsError:
-                return
-        logging.getLogger("isthmus").warning(
-            "%s has results of an older release, which could miss an edit of your code. Each is taken for "
-            "the result of the code that first asks for it. To compute them again, use the option "
-            "cache_refresh=True or clear_cached(function), or delete the directory",
-            self._path,
-        )
 
     def clear(self) -> int:
         """Revoke the leases, remove the results, and return their number."""

@@ -16,7 +16,7 @@ import re
 import stat
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Container, Iterator, Mapping
 from typing import Final
 
 from isthmus_bridge.base.limits import (
@@ -33,14 +33,19 @@ from isthmus_bridge.tasks.cached.entries import Entry
 __all__ = [
     "APPENDED",
     "DATABASE",
+    "ENVIRONMENT",
     "FILE",
     "NAMES",
+    "NETWORK",
     "NO_DATA",
     "PATH",
     "PRESENCE",
+    "PROGRAM",
     "SETTINGS",
     "SHIPPED",
     "TREE",
+    "UNSEEN",
+    "UNTRACKED",
     "VARIABLE",
     "Input",
     "attached",
@@ -51,6 +56,7 @@ __all__ = [
     "open_databases",
     "state",
     "tree",
+    "variables_state",
 ]
 
 #: The content of a file, the names in a folder, all files of a folder or pattern, and a variable.
@@ -66,10 +72,25 @@ PRESENCE: Final = "presence"
 APPENDED: Final = "appended"
 #: The place of the shipped files, for a result that has a path into them. This input has no name either.
 SHIPPED: Final = "shipped"
+#: All variables but those of a login. It has no name.
+ENVIRONMENT: Final = "environment"
+#: A server, a program, and anything else whose changes cannot be seen, such as an actor or a huge folder.
+NETWORK, PROGRAM, UNTRACKED = "network", "program", "untracked"
+#: A result with such an input is a hit only for a call that trusts its kind or its name.
+UNSEEN: Final = (NETWORK, PROGRAM, UNTRACKED)
+
+#: These differ between logins, workers or slots, which should share their results. Swift has the same list.
+_OF_A_LOGIN: Final = re.compile(
+    r"(CUDA|HIP)_VISIBLE_DEVICES|HOME|HOST|HOSTNAME|INVOCATION_ID|JOURNAL_STREAM|LOGNAME|MAIL|OLDPWD|PATH|PWD"
+    r"|PYTEST_CURRENT_TEST|SHELL|SHLVL|STY|SYSTEMD_EXEC_PID|TERM|TMPDIR|TMUX|TMUX_PANE|USER|VIRTUAL_ENV"
+    r"|WINDOWID|_|(CONDA_|ISTHMUS_|LD_|PYTHON|SSH_|XDG_).*"
+)
 
 #: How a miss names the inputs that are not simply a path.
 _WORDS: Final = {
     VARIABLE: "the variable {}",
+    ENVIRONMENT: "the environment",
+    **dict.fromkeys(UNSEEN, "it is not known whether something that the call used"),
     SETTINGS: "the list of settings files in the shipped working directory",
     SHIPPED: "the folder of the shipped code",
 }
@@ -93,13 +114,13 @@ def attached(entry: Entry, inputs: list[Input]) -> Entry:
     return entry._replace(data=_MARK + json.dumps(inputs).encode() + b"\n" + entry.data) if inputs else entry
 
 
-def checked(entry: Entry) -> Entry | str:
+def checked(entry: Entry, trusted: Container[str] = ()) -> Entry | str:
     """The entry without its inputs (the same object if it has none), or words for one that has changed."""
     if entry.data[: len(_MARK)] != _MARK:
         return entry
     line, _, data = entry.data.partition(b"\n")
     for kind, name, then in json.loads(line[len(_MARK) :]):
-        if state(kind, name) != then:
+        if (kind not in trusted and name not in trusted) if kind in UNSEEN else state(kind, name) != then:
             return _WORDS.get(kind, "{}").format(shipped.located(name))
     return entry._replace(data=data)
 
@@ -107,8 +128,8 @@ def checked(entry: Entry) -> Entry | str:
 def state(kind: str, name: str) -> str | None:
     """None if it is missing, or cannot be read."""
     try:
-        if kind == VARIABLE:
-            return _digest(os.environ[name]) if name in os.environ else None
+        if kind in {VARIABLE, ENVIRONMENT}:
+            return variables_state(kind, name, os.environ)
         if kind == SETTINGS:
             return _digest(shipped.settings_files())
         if kind == SHIPPED:
@@ -119,6 +140,13 @@ def state(kind: str, name: str) -> str | None:
         return os.urandom(16).hex()
     except OSError:
         return None
+
+
+def variables_state(kind: str, name: str, variables: Mapping[str, str]) -> str | None:
+    """The state of a variable, or of the whole environment."""
+    if kind == ENVIRONMENT:
+        return _digest(sorted(pair for pair in variables.items() if not _OF_A_LOGIN.fullmatch(pair[0])))
+    return _digest(variables[name]) if name in variables else None
 
 
 def _state_of_path(kind: str, name: str) -> str:

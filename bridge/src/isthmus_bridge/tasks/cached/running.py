@@ -20,7 +20,8 @@ from isthmus_bridge.base.exceptions import IsthmusError
 from isthmus_bridge.base.limits import INLINE_BYTES_MAX
 from isthmus_bridge.runtime import guests
 from isthmus_bridge.runtime.imports import history
-from isthmus_bridge.tasks.cached import entries, fingerprints, inputs, outlines
+from isthmus_bridge.tasks import hooks
+from isthmus_bridge.tasks.cached import entries, fingerprints, inputs, libraries, outlines
 from isthmus_bridge.tasks.cached.directory import Directory, opened
 from isthmus_bridge.tasks.cached.in_cluster import InCluster, turn, turn_async
 from isthmus_bridge.tasks.cached.leases import Lease, Unavailable
@@ -29,13 +30,13 @@ from isthmus_bridge.tasks.cached.origins import UnknownCode
 from isthmus_bridge.tasks.cached.roots import RootHasher, surroundings
 from isthmus_bridge.tasks.cached.values import LEAVES, UnhashableError, encoded
 from isthmus_bridge.tasks.cached.watching import Watch
-from isthmus_bridge.tasks.results import CACHED, COMPUTED_AGAIN, Detailed
+from isthmus_bridge.tasks.results import CACHED, COMPUTED_AGAIN, NOT_STORED, Detailed
 
 if TYPE_CHECKING:
     from isthmus_bridge.tasks.cached.at_url import AtUrl
     from isthmus_bridge.tasks.cached_plans import Plan
 
-__all__ = ["Runner"]
+__all__ = ["Runner", "observed"]
 
 _logger = logging.getLogger("isthmus")
 
@@ -47,7 +48,7 @@ class _Call(NamedTuple):
     """What identifies a call, apart from the source of modules."""
 
     digest: bytes
-    """Of the function and the arguments. Files of version 1 have it as their key."""
+    """Of the function, the arguments and the headers. Files of version 1 have it as their key."""
     rest: bytes
     uses: frozenset[Use]
     classes: Sequence[type]
@@ -83,14 +84,14 @@ class Runner:
         self._store: Directory | InCluster | AtUrl = store
         #: That of each computed result, since any of them may be the only one that the client reads.
         self._detail = notice and guests.WARNING + notice
-        #: The latest warning about a call in a chunk of `map`.
-        self._warning = ""
+        # With a time to live, the user has accepted results that are out of date. To cache a function that
+        # downloads or runs a program is the purpose of the option, whereas a pipeline caches by default.
+        trusted = (inputs.NETWORK, inputs.PROGRAM) if plan.trusted is None else plan.trusted
+        self._trusted: tuple[str, ...] = trusted if plan.ttl is None else inputs.UNSEEN
 
     def detailed(self, value: Any) -> Any:
-        """The value of a chunk, with a warning about its calls or about the place of their results."""
-        detail = self._warning or self._detail
-        self._warning = ""
-        return Detailed(detail, value) if detail else value
+        """The value of a chunk, with a notice about the place of its results."""
+        return Detailed(self._detail, value) if self._detail else value
 
     def _hashed(self) -> RootHasher:
         hasher = RootHasher()
@@ -145,6 +146,8 @@ class Runner:
                 (*args, *kwargs.values()),
                 [],
             )
+        if headers := hooks.arrived_key():
+            call = call._replace(digest=hashlib.sha256(call.digest + encoded(headers)).digest())
         if not plan.searching:
             return call
         hasher = RootHasher()
@@ -175,14 +178,18 @@ class Runner:
             return Unavailable(error)
 
     def _adopted(self, call: _Call, lease: Lease) -> Detailed | None:
-        """A result that was stored without a fingerprint. It gets that of the present code."""
+        """A result that was stored without a fingerprint. It gets that of the present code.
+
+        Its key has the code of a script, but could miss an edit of a module of the user.
+        """
         store = self._store
         if not isinstance(store, Directory) or self._plan.refreshes:
+            return None
+        if any(module != "__main__" and libraries.version(module) is None for module, _ in call.uses):
             return None
         entry = store.get_older(call.digest.hex())
         if entry is None or (result := self._loaded(entry, call)) is None:
             return None
-        store.warn_of_older()
         try:
             code = fingerprints.of(call.uses)
             entry = entry._replace(fingerprint=code.to_store([*self._plan.texts, *call.texts()]))
@@ -198,7 +205,7 @@ class Runner:
         if self._plan.ttl is not None and abs(time.time() - stored.stored_at) > self._plan.ttl:
             return None
         try:
-            if isinstance(entry := inputs.checked(stored), str):
+            if isinstance(entry := inputs.checked(stored, self._trusted), str):
                 call.changed.append(entry)
                 return None
             # Also if the pickle is passed on, because one that cannot be loaded any more must be a miss.
@@ -257,10 +264,13 @@ class Runner:
 
     def _kept(self, call: _Call, value: Any, watch: Watch, began: float, lease: Lease) -> Detailed:
         if guests.debugged_at >= began:
-            return Detailed("the result was not stored: a debugger may have changed it", value)
+            return Detailed(f"{NOT_STORED}a debugger may have changed it", value)
         try:
             code = fingerprints.of(call.uses)
-            entry = inputs.attached(entries.dump(value, call.classes), watch.inputs(value))
+            used = watch.inputs(value)
+            if doubt := watch.doubt(self._trusted):
+                return Detailed(_not_reused(doubt, is_step=self._plan.trusted is not None), value)
+            entry = inputs.attached(entries.dump(value, call.classes), used)
             is_stored = lease.fill(
                 call.key(code),
                 entry._replace(
@@ -272,18 +282,29 @@ class Runner:
             elif isinstance(self._store, InCluster) and (self._plan.refreshes or self._plan.ttl):
                 self._store.revoke_answers()
         except Exception as error:
-            detail = f"the result was not stored: {type(error).__name__}: {error}"
+            detail = f"{NOT_STORED}{type(error).__name__}: {error}"
             _logger.warning("%s", detail)
             return Detailed(detail, value)
         if not is_stored:
-            return Detailed("the result was not stored: it was cleared or replaced while the call ran", value)
-        # With a time to live, the user has accepted results that are out of date.
-        if not watch.warning or self._plan.ttl is not None:
-            reason = f"{COMPUTED_AGAIN}{call.changed[-1]} has changed" if call.changed else ""
-            return Detailed(self._detail or reason, value)
-        detail = guests.WARNING + watch.warning
-        self._warning = "" if self._is_whole_task else detail
-        return Detailed(detail, value)
+            return Detailed(f"{NOT_STORED}it was cleared or replaced while the call ran", value)
+        reason = f"{COMPUTED_AGAIN}{call.changed[-1]} has changed" if call.changed else ""
+        return Detailed(self._detail or reason, value)
+
+
+def observed(trusted: tuple[str, ...], function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Call a step whose value another task stores. The detail of the outcome says if it must not."""
+    with Watch(function, [*args, *kwargs.values()]) as watch:
+        value = function(*args, **kwargs)
+    watch.close()
+    doubt = watch.doubt(trusted)
+    if not doubt or isinstance(value, types.CoroutineType):
+        return value
+    return Detailed(_not_reused(doubt, is_step=True), value)
+
+
+def _not_reused(doubt: str, *, is_step: bool) -> str:
+    remedy = "Give the step a version" if is_step else "Pass the data or its version as an argument"
+    return f"{NOT_STORED}the call {doubt}, where a change would not be noticed. {remedy}, or set cache_ttl"
 
 
 async def _returning(value: Any) -> Any:

@@ -8,8 +8,8 @@ folder or pattern counts with up to 10,000 entries, unless the call modifies it 
 Python. A path that was only looked for must still exist, or still be missing. The configuration files at the
 top of a `working_dir` count by name, because libraries look for them.
 
-The audit hook and the wrapper of `os.stat` stay installed after the call. The hook slows down code that calls
-`id()` very often, such as `copy.deepcopy`.
+The audit hook and the probes stay installed after the call. The hook slows down code that calls `id()` very
+often, such as `copy.deepcopy`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ import re
 import sys
 import time
 import types
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, Final
 
@@ -34,18 +34,23 @@ from isthmus_bridge.base.limits import (
     INPUT_VALUES_SEARCHED_MAX,
     SUBMITTED_VALUES_SEARCHED_MAX,
 )
+from isthmus_bridge.runtime.files.names import is_url, shown
 from isthmus_bridge.runtime.imports import OWN, Stamp, is_installed, stamp
 from isthmus_bridge.tasks.cached import libraries, probes, shipped
 from isthmus_bridge.tasks.cached.child_imports import imported_files
 from isthmus_bridge.tasks.cached.inputs import (
     DATABASE,
+    ENVIRONMENT,
     FILE,
     NAMES,
+    NETWORK,
     PATH,
     PRESENCE,
+    PROGRAM,
     SETTINGS,
     SHIPPED,
     TREE,
+    UNTRACKED,
     VARIABLE,
     Input,
     is_data,
@@ -53,6 +58,7 @@ from isthmus_bridge.tasks.cached.inputs import (
     open_databases,
     state,
     tree,
+    variables_state,
 )
 from isthmus_bridge.tasks.cached.keys import wrapped_by
 from isthmus_bridge.tasks.cached.outputs import Outputs, paths_in
@@ -67,9 +73,17 @@ _READS: Final = {"open": FILE, "os.listdir": NAMES, "os.scandir": NAMES, "sqlite
 _WRITES: Final = {"os.rename": 1, "os.link": 1, "os.symlink": 1, "os.truncate": 0}
 #: The place of the command line among the arguments of each event.
 _STARTS: Final = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1}
+#: The second event shows the use of a connection that an earlier task has opened.
+_CONNECTS: Final = ("socket.connect", "http.client.send")
+#: Isthmus causes these too, when the call uses its client.
+_SHARED_EVENTS: Final = frozenset({*_CONNECTS, "os.environ"})
 _EVENTS: Final = frozenset(
-    {*_READS, *_WRITES, *_STARTS, "os.mkdir", "os.stat", "isthmus.read", "isthmus.submit"}
+    {*_READS, *_WRITES, *_STARTS, *_SHARED_EVENTS, "os.mkdir", "os.stat", "isthmus.read", "isthmus.submit"}
 )
+#: Libraries run these to examine the machine, as scikit-learn does to count the cores.
+_MACHINE_PROBES: Final = frozenset({"fc-list", "ldconfig", "lscpu", "nvidia-smi", "uname"})
+#: The modules of Isthmus that call the user's function, which may be one of the standard library.
+_CALLERS: Final = ("isthmus_bridge.tasks.", "isthmus.ml._pipelines.")
 #: These read code, which counts through the fingerprint, or stored results.
 _READ_NO_DATA: Final = (
     "importlib",
@@ -81,7 +95,9 @@ _READ_NO_DATA: Final = (
 #: What a shell, an option or a script in a command line may take for a path.
 _WORDS: Final = (re.compile(r"""[^\s'"<>|&;()=,]+"""), re.compile(r"""(?<=['"])[^'"]+(?=['"])"""))
 _PATTERN: Final = re.compile(r"[^*]*\*[^/]*\.\w+")
-_VARIABLE: Final = re.compile(r"(?!ISTHMUS_)[A-Z][A-Z0-9_]*")
+#: The worker sets these for each slot, and a call may get any slot.
+_OF_A_SLOT: Final = re.compile(r"ISTHMUS_.*|(CUDA|HIP)_VISIBLE_DEVICES")
+_MEMO: Final = type(functools.lru_cache(len))
 #: Code with one of these names may depend on a file by its absence, also without `os.stat`.
 _PROBES: Final = frozenset({"access", "exists", "is_dir", "is_file", "isdir", "isfile", "lexists"})
 _PROBE: Final = "probe"
@@ -109,17 +125,19 @@ class Watch:
         self._named: set[tuple[str, str]] = set()
         self._probes = False
         self._has_unsearched = False
+        #: The variables that the call reads. Their values count as they were when it began.
+        self._variables: set[tuple[str, str]] = set()
+        self._environment = dict(os.environ)
+        #: The inputs whose changes a hit cannot notice, each with words for what the call does.
+        self._unseen: dict[tuple[str, str], str] = {}
         self._mention([*behind] if self._is_exempt else [function, *arguments])
         self._submitted_values = 0
-        self._function_name = getattr(function, "__qualname__", None)
         self._commands: set[tuple[str, ...]] = set()
         self._read: dict[tuple[str, str], Stamp | None] = {}
         self._outputs = Outputs(is_elsewhere=self._is_exempt)
         self._written = self._outputs.written
         #: The paths whose existence the call has tested, and whether each was missing.
         self._tested: dict[str, bool] = {}
-        #: Says what a hit will not notice, once `inputs` has been called.
-        self.warning = ""
         self._folder = stamp(".")
         self._began = time.time_ns()
 
@@ -145,30 +163,40 @@ class Watch:
         found = set(_names(values))
         self._probes |= (_PROBE, "") in found
         self._has_unsearched |= (_UNSEARCHED, "") in found
-        self._named |= found - {(_PROBE, ""), (_UNSEARCHED, "")}
+        self._variables |= found & {(ENVIRONMENT, "")}
+        self._named |= found - {(_PROBE, ""), (_UNSEARCHED, ""), (ENVIRONMENT, "")}
+        # Compiled libraries read URLs without an audit event.
+        if url := next((name for _, name in found if is_url(name) and not name.startswith("file:")), None):
+            self._unseen[NETWORK, ""] = f"names the URL {shown(url)}"
 
     def _expect_writes(self, named: Iterable[tuple[str, str]]) -> None:
         paths = (name for kind, name in named if kind == FILE or _FILE_NAME.fullmatch(name))
         self._outputs.overlaps.mention(path for path in paths if os.path.isdir(os.path.dirname(path) or "."))
 
     def note(self, event: str, arguments: tuple[Any, ...]) -> None:
-        """The call is about to use a file or a folder, to start a program, or to use the cluster."""
+        """The call is about to use a file, a folder, a variable, a program, a server or the cluster."""
         if event in _STARTS:
             folder, variables = arguments[2:4] if event == "subprocess.Popen" else (None, None)
             self._note_command(arguments[_STARTS[event]], folder, variables)
         elif event == "isthmus.submit":
             self._note_task(*arguments)
         elif event == "isthmus.read":
-            call = f"the cached function {self._function_name}" if self._function_name else "a cached call"
-            self.warning = (
-                f"{call} {arguments[0]}, but does not run again when the answer changes. Pass the answer or "
-                "its version as an argument, or set cache_ttl"
-            )
+            self._unseen[UNTRACKED, ""] = arguments[0]
+        elif event == "os.environ":
+            self._variables.add((VARIABLE, os.fsdecode(arguments[0])) if arguments else (ENVIRONMENT, ""))
+        elif event in _CONNECTS:
+            # The address of a Unix socket is a path. `multiprocessing` uses those.
+            if event != "socket.connect" or isinstance(arguments[1], tuple):
+                self._unseen[NETWORK, ""] = "connects to a server"
         else:
             self._note_file(event, arguments)
 
     def _note_task(self, function: Any, *arguments: Any) -> None:
         """The call mentions what it passes to a nested task. That task's code is among its own already."""
+        # Nothing tells which variables another process reads.
+        self._variables.add((ENVIRONMENT, ""))
+        if type(function).__name__ == "Command":
+            self._unseen[PROGRAM, ""] = "submits a command"
         if self._submitted_values >= SUBMITTED_VALUES_SEARCHED_MAX:
             self._has_unsearched = True
             return
@@ -200,6 +228,9 @@ class Watch:
         """The call mentions the words of a command line too, also those that it has computed."""
         self._outputs.has_children = True
         parts = list(map(os.fsdecode, command if isinstance(command, (list, tuple)) else [command]))
+        if parts and os.path.basename(parts[0]) not in _MACHINE_PROBES:
+            self._unseen[PROGRAM, ""] = "runs a program"
+            self._variables.add((ENVIRONMENT, ""))
         for word in {*parts, *(word for part in parts for form in _WORDS for word in form.findall(part))}:
             # Python and the programs of the system may differ between machines without any effect.
             if PATH.fullmatch(word) and word != sys.executable and not word.startswith(_PROGRAMS):
@@ -226,19 +257,15 @@ class Watch:
         Raises `OSError` if an input has just changed, or another call has written an output too.
         """
         returned = paths_in(result)
-        texts = [name for kind, name in self._named if kind != VARIABLE and not self._is_exempt]
+        texts = [name for _, name in self._named if not self._is_exempt]
         read = {os.path.abspath(path) for kind, path in self._read if kind == FILE}
         used = self._outputs.found(returned, texts, read)
         named = set(filter(None, itertools.starmap(self._named_input, self._named)))
         used.update(named)
         # One file beside much data is usual. Several that Python has not opened suggest a list of paths.
-        unopened = (path for kind, path in named if kind != VARIABLE and os.path.abspath(path) not in read)
+        unopened = (path for _, path in named if os.path.abspath(path) not in read)
         if self._has_unsearched and sum(1 for _ in unopened) > 1:
-            self.warning = (
-                f"a cached call names files, and has more than {INPUT_VALUES_SEARCHED_MAX:,} values, so it "
-                "does not run again when a file among the later ones changes. Pass their version as an "
-                "argument, or set cache_ttl"
-            )
+            self._unseen[UNTRACKED, ""] = f"names files among more than {INPUT_VALUES_SEARCHED_MAX:,} values"
         for path, was_missing in self._tested.items():
             whole = os.path.abspath(path)
             is_own = whole in self._written or path in self._outputs.folders
@@ -258,12 +285,21 @@ class Watch:
         if any(shipped.portable(path) != path for path in returned):
             used.add((SHIPPED, ""))
         states = [(kind, shipped.portable(name), state(kind, name)) for kind, name in used]
+        variables = [one for one in self._variables if not _OF_A_SLOT.fullmatch(one[1])]
+        states += [(kind, name, variables_state(kind, name, self._environment)) for kind, name in variables]
+        # With a state, it is a miss for a release that takes it for a missing file.
+        states += [(kind, name, "unseen") for kind, name in self._unseen]
         self._outputs.overlaps.require_none()
         return states
 
+    def doubt(self, trusted: Container[str]) -> str:
+        """Words for an unseen input that is not trusted, or an empty text. Call it after `inputs`."""
+        unseen = self._unseen.items()
+        return next(
+            (words for (kind, name), words in unseen if kind not in trusted and name not in trusted), ""
+        )
+
     def _named_input(self, kind: str, name: str) -> tuple[str, str] | None:
-        if kind == VARIABLE:
-            return kind, name
         with contextlib.suppress(OSError, ValueError):
             path = os.path.expanduser(name) if name.startswith("~/") else name
             exists = os.access(path, os.F_OK)
@@ -281,10 +317,8 @@ class Watch:
             if self._is_exempt or any(one.startswith(whole + os.sep) for one in opened):
                 return None
             if (files := tree(path)) is None:
-                self.warning = (
-                    f"a cached call names {path}, which has more than {INPUT_FOLDER_ENTRIES_MAX:,} entries, "
-                    "so it does not run again when they change. If it reads them, pass their version as an "
-                    "argument, or set cache_ttl"
+                self._unseen[UNTRACKED, path] = (
+                    f"names {path}, which has more than {INPUT_FOLDER_ENTRIES_MAX:,} entries"
                 )
             # A folder that the call has changed is its output, and probably that of other calls too.
             elif all(facts[-1] < self._began for _, facts in files):
@@ -304,10 +338,13 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
     if event not in _EVENTS or not _active:
         return
     frame = sys._getframe().f_back
-    if event == "os.stat":
+    if event in {"os.stat", "os.environ"}:
+        # That is the frame of the probe.
         frame = frame and frame.f_back
-        if not _is_test_of_data(frame, is_missing=arguments[1]):
-            return
+    if event == "os.stat" and not _is_test_of_data(frame, is_missing=arguments[1]):
+        return
+    if event in _SHARED_EVENTS and _is_of_client(frame):
+        return
     while (
         frame is not None
         and (name := frame.f_globals.get("__name__")) != "isthmus_bridge.tasks.cached.running"
@@ -323,18 +360,29 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
             watch.note(event, arguments)
 
 
+def _origin(frame: types.FrameType | None) -> tuple[str, str]:
+    """The module and the file of the nearest code outside the standard library; empty if there is none."""
+    while frame is not None:
+        module = str(frame.f_globals.get("__name__"))
+        if module == "__main__" or module.partition(".")[0] not in sys.stdlib_module_names:
+            return module, frame.f_code.co_filename
+        frame = frame.f_back
+    return "", ""
+
+
 def _is_test_of_data(frame: types.FrameType | None, *, is_missing: bool) -> bool:
     """What a library finds and does not open, and what Isthmus looks for, differs between machines."""
-    while frame is not None:
-        top = str(frame.f_globals.get("__name__")).partition(".")[0]
-        if top == "__main__" or top not in sys.stdlib_module_names:
-            return top not in OWN and (is_missing or not is_installed(frame.f_code.co_filename))
-        frame = frame.f_back
-    return False
+    module, file = _origin(frame)
+    return bool(module) and module.partition(".")[0] not in OWN and (is_missing or not is_installed(file))
+
+
+def _is_of_client(frame: types.FrameType | None) -> bool:
+    module, _ = _origin(frame)
+    return module.partition(".")[0] in OWN and not module.startswith(_CALLERS)
 
 
 def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
-    """The paths and variables in these values, and without a kind the texts that may be paths.
+    """The paths in these values, and without a kind the texts that may be paths.
 
     `_PROBE` tells that some code asks whether files exist, and `_UNSEARCHED` that values were left out.
     """
@@ -348,9 +396,9 @@ def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
             if PATH.fullmatch(str(value)):
                 yield "" if issubclass(kind, str) else FILE, str(value)
             continue
-        if kind is types.CodeType and not {"environ", "getenv"}.isdisjoint(value.co_names):
-            texts = (one for one in value.co_consts if type(one) is str)
-            yield from ((VARIABLE, text) for text in texts if _VARIABLE.fullmatch(text))
+        if kind is _MEMO and value.cache_info().currsize:
+            # It may answer with a variable that an earlier task has read.
+            yield ENVIRONMENT, ""
         if kind is types.CodeType and not _PROBES.isdisjoint(value.co_names):
             yield _PROBE, ""
         if len(due) < INPUT_VALUES_SEARCHED_MAX:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pickle
 import time
 import types
-import warnings
 from collections.abc import Callable
+from contextvars import ContextVar
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from isthmus_bridge.base.client_features import hooks
 from isthmus_bridge.pickles import by_value, mapped
@@ -35,12 +35,18 @@ from ..._values.command import Command
 from ..._values.outcomes import OnHit
 from ..._values.pickling.captured import Watch
 from ..._values.pickling.packing import definition_by_name, pack, registered
+from ...errors import ClusterError
 from ...future import Future
 from ...options import SwiftFunction, TaskOptions
 from ..methods import services
 from . import limits
 from .answers import Answered, Answers, Lease
 from .groups import group_of
+
+#: `Plan.trusted`, which a pipeline sets while it submits a step. It must not change the key.
+trusted: Final[ContextVar[tuple[str, ...] | None]] = ContextVar("isthmus_trusted", default=None)
+
+_Key = tuple[int, OptionSet, "tuple[str, ...] | None"]
 
 
 class _Session:
@@ -83,20 +89,15 @@ class CachedCalls:
     def __init__(self, submitter: Submitter) -> None:
         self._engine = submitter.engine
         self._submitter = submitter
-        self._known: dict[tuple[int, OptionSet], _Known] = {}
+        self._known: dict[_Key, _Known] = {}
         self._registered = frozenset(registered)
         self._handle = b""
-        self._directories: set[str] = set()
         self._answers: Answers | None = None
 
     def submit(
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], options: OptionSet
     ) -> Future[Any]:
         """Like `Submitter.submit`."""
-        if hooks:
-            from isthmus_bridge.tasks.hooks import warn_if_not_in_key
-
-            warn_if_not_in_key()
         if type(function) is SwiftFunction:
             return self._submitter.submit(function, args, kwargs, options)
         if self._registered != registered:
@@ -104,7 +105,11 @@ class CachedCalls:
             for key in list(self._known):
                 self._drop(key)
         # The functions that one `lambda` makes in a loop share an entry.
-        key = id(function.__code__ if type(function) is types.FunctionType else function), options
+        key = (
+            id(function.__code__ if type(function) is types.FunctionType else function),
+            options,
+            trusted.get(),
+        )
         known = self._known.get(key)
         if known is None or not (
             known.watch.holds(function) if known.watch else known.number and known.function is function
@@ -119,7 +124,7 @@ class CachedCalls:
             return self._submitter.submit(known.wrapped, args, kwargs, known.options)
         if kwargs and not LEAVES.issuperset(map(type, kwargs.values())):
             return self._submitter.submit(known.wrapped, args, kwargs, known.options)
-        call = known.number, encoded([args, kwargs])
+        call = known.number, encoded([args, kwargs, _headers()] if hooks else [args, kwargs])
         results = answers.current() if answers.is_in_use and self._engine.ledger.refusal is None else None
         pickled = None if results is None else results.get(call)
         if pickled is not None and (known.lease is None or known.lease.holds()):
@@ -160,6 +165,7 @@ class CachedCalls:
             hasher.remarks(),
             tuple(one for one in hasher.searching() if not _is_imported(one.__globals__.get("__name__"))),
             hasher.texts(),
+            trusted.get(),
         )
         return CachedFunction(function, plan)
 
@@ -191,7 +197,10 @@ class CachedCalls:
             asked[session] = submitter.submit(clear, (options.cache, group), {}, where)
         done = workers.answers(asked)
         if busy := able.named(asked.keys() - done.keys()):
-            warnings.warn(f"{options.cache} was not cleared on {busy}, which had no free slot", stacklevel=4)
+            raise ClusterError(
+                f"{options.cache} was not cleared on {busy}, which had no free slot. Try again later, or "
+                "leave workers out with the option affinity or anti_affinity"
+            )
         return sum(future.result() for future in done.values())
 
     def _store(self, options: TaskOptions, group: str) -> str | bytes | at_url.AtUrl:
@@ -199,11 +208,6 @@ class CachedCalls:
             return self._handle or self._open()
         if is_url(options.cache):
             return at_url.AtUrl(options.cache, group)
-        if options.cache not in self._directories:
-            self._directories.add(options.cache)
-            # The warning of an executor shows only in the output of its task.
-            if (local := directory.Directory(options.cache)).has_older():
-                local.warn_of_older()
         return options.cache
 
     def _client(self) -> Owner:
@@ -216,7 +220,7 @@ class CachedCalls:
         self._handle = pickle.dumps(services.cache(client, NAME))
         return self._handle
 
-    def _learn(self, key: tuple[int, OptionSet], function: Callable[..., Any]) -> _Known:
+    def _learn(self, key: _Key, function: Callable[..., Any]) -> _Known:
         submitter, options = self._submitter, key[1].given
         if self._engine.ledger.refusal is not None:
             raise submitter.refusal()
@@ -253,7 +257,7 @@ class CachedCalls:
             self._engine.outbox.by_name[known.wrapped] = number
         known.number, known.watch = number, watch
 
-    def _drop(self, key: tuple[int, OptionSet]) -> _Known | None:
+    def _drop(self, key: _Key) -> _Known | None:
         known, outbox = self._known.pop(key, None), self._engine.outbox
         if known is not None and known.number:
             with outbox.lock:
@@ -268,6 +272,12 @@ class CachedCalls:
         future = self._submitter.add(number, DEFAULTS, wire.KIND_PYTHON, payload, [], True, wire.IS_VALUE)
         self._engine.push()
         return future
+
+
+def _headers() -> list[tuple[str, str]]:
+    from isthmus_bridge.tasks.hooks import sent_key
+
+    return sent_key()
 
 
 def _refuse_command(function: object) -> None:

@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from isthmus import Client, get_client, task
 from isthmus.options import TaskOptions
-from isthmus_bridge.runtime.files.names import is_url, joined, shown, text_of
-from isthmus_bridge.runtime.guests import warn_once
+from isthmus_bridge.runtime.files.names import is_url, joined, text_of
 
 from . import records
 from .driver import Driver, Planned
@@ -19,7 +18,7 @@ from .mirror import Mirror
 from .placing import Placer
 from .run import Run
 from .stamps import stamp_of
-from .steps import Step, check_parameters, inputs_of, language, option_of, ordered, parameters_of
+from .steps import Step, check_parameters, inputs_of, language, ordered, parameters_of
 from .submitting import clear
 from .table import Table
 
@@ -79,6 +78,9 @@ class Pipeline:
 
         Each parameter of the function gets the value of the step with that name, or else the parameter of the
         run. The function may also be `swift(name)` or `command(...)`.
+
+        Without a `version` or a `cache_ttl`, a step runs every time if it takes a URL, or if its Python code
+        names a URL, connects to a server or runs a program. With a URL in `files`, it may use servers.
 
         A Swift step runs every time if its inputs contain paths. If a build has replaced the executable of a
         worker that was not restarted, the step's value is not stored, and a warning names the machine. A step
@@ -156,7 +158,6 @@ class Pipeline:
         client, runs, plan = client or get_client(), self._runs(), []
         placer = Placer(client, self.directory, records.hosts(runs))
         for declared, values in due:
-            _warn_of_urls(declared, values)
             step, place = placer.placed(declared, values.values())
             stamp = stamp_of(step, values.values(), self.directory) if step.options["cache"] else ()
             plan.append(Planned(step, values, stamp, place))
@@ -214,18 +215,6 @@ class Pipeline:
 
     def __repr__(self) -> str:
         return f"<Pipeline in {self.directory}: {', '.join(self._steps) or 'no steps'}>"
-
-
-def _warn_of_urls(step: Step, parameters: Mapping[str, Any]) -> None:
-    """A step that says when it is out of date needs no warning."""
-    if not step.options["cache"] or step.files or step.version is not None or option_of(step, "cache_ttl"):
-        return
-    for value in parameters.values():
-        if isinstance(value, str) and is_url(value):
-            warn_once(
-                f"the step {step.name!r} is not computed again when the content of {shown(value)} changes. "
-                "List the URL in its files, or give it a version, a cache_ttl or cache=False"
-            )
 
 
 def _checked(options: dict[str, Any]) -> dict[str, Any]:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import os
-import warnings
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from isthmus import Client, Future, NodeInfo
+from isthmus import Client, ClusterError, Future, NodeInfo
 from isthmus_bridge.runtime.files.names import is_url, shown
 from isthmus_bridge.tasks.cached.directory import opened, substitute
 
@@ -77,13 +76,10 @@ class Place:
         """Without the workers that lack a file."""
         if both := [one for one in self.sessions if one in sessions]:
             return replace(self, sessions=both, home=self.home if self.home in both else None)
-        _warn(f"the step {step.name!r} runs on {self.workers.named(self.sessions)}, without {what}")
-        return self
-
-
-def _warn(text: str) -> None:
-    # No error, because a path may also be a place for output, or never be opened.
-    warnings.warn(text, stacklevel=2)
+        raise ClusterError(
+            f"the step {step.name!r} can run only on {self.workers.named(self.sessions)}, without {what}. "
+            "Use a folder that the workers share, pass the data, or pass a place for output as a string"
+        )
 
 
 class Placer:
@@ -142,16 +138,21 @@ class Placer:
                 )
         can_send = language(step.function) == "python"
         for name in dict.fromkeys([*passed, *files]):
-            if name in theirs:
-                source = sources[name] if sources[name].holders else search.source(name, ANY)
-                if sources[name].differing:
-                    _warn(
-                        f"{source.name} is not the same on all machines. The step {step.name!r} reads "
-                        f"that of {place.workers.named(source.holders)}"
+            # The client's version of a parameter counts, also if workers have another under its name.
+            is_own = (
+                name in passed and name in sources and sources[name].is_here and not sources[name].holders
+            )
+            if is_own and can_send:
+                place.sent[name] = sources[name]
+            elif name in theirs:
+                source = sources[name] if sources[name].holders or is_own else search.source(name, ANY)
+                if source.differing and (is_own or not source.is_here):
+                    raise ClusterError(
+                        f"the step {step.name!r} needs {source.name}, which is not the same on all machines: "
+                        f"{place.workers.named(source.differing)} has another version. Make the copies "
+                        "equal, or choose workers with the option affinity"
                     )
                 place = place.within(source.holders, step, source.name).having(name)
-            elif name in sources and name in passed and can_send:
-                place.sent[name] = sources[name]
         step = replace(step, files=tuple(name if is_url(name) else Path(name) for name in files))
         apart = [one for one in self._with_own_results(step.options["cache"]) if one in place.sessions]
         home = next((one for one in apart if place.workers.hosts[one] == self._hosts.get(step.name)), None)

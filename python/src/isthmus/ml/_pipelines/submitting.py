@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -14,8 +14,11 @@ from isthmus import Client, Future, TaskFunction, TaskRefused, TaskView
 from isthmus.options import TaskOptions
 from isthmus_bridge.runtime.files.names import is_url
 from isthmus_bridge.runtime.guests import WARNING, warn_once
-from isthmus_bridge.tasks.results import COMPUTED_AGAIN
+from isthmus_bridge.tasks.cached.inputs import NETWORK, UNSEEN
+from isthmus_bridge.tasks.cached.running import observed
+from isthmus_bridge.tasks.results import COMPUTED_AGAIN, NOT_STORED
 
+from ..._client.cached_tasks import calls
 from ..._session.link.swift_definitions import BuildChecked
 from . import tasks
 from .placing import Left, Place, moved_folder
@@ -67,6 +70,15 @@ def perform(
     client: Client, step: Step, place: Place, stamp: tuple[Any, ...], values: dict[str, Any], own: Path
 ) -> Progress:
     """Find or compute the value of a step. `values` has a future or a parameter for each input."""
+    urls = [value for value in values.values() if is_url(value) and not value.startswith("file:")]
+    if urls and step.options["cache"] and NETWORK not in _trusted(step, ()):
+        # No executor can observe a step in Swift or on an engine.
+        logging.getLogger("isthmus").warning(
+            "step %r: it takes a URL, so each run computes it. To reuse its value, list the URL in its "
+            "files, or give it a version or a cache_ttl",
+            step.name,
+        )
+        step = replace(step, options={**step.options, "cache": False})
     with contextlib.suppress(*[TaskRefused] * place.has_own_results):
         ended = yield from _performed(client, step, place, stamp, values, own)
         if not place.has_own_results or has_value(ended.value) or option_of(step, "idempotent") is False:
@@ -79,6 +91,22 @@ def perform(
             client, step, replace(place, home=None, has_own_results=False), stamp, values, own
         )
     )
+
+
+def _trusted(step: Step, paths: Iterable[object]) -> tuple[str, ...]:
+    """The unseen inputs for which the step says when it is out of date. Its key covers the `paths`."""
+    if step.version is not None or option_of(step, "cache_ttl") is not None:
+        return UNSEEN
+    return (*[NETWORK] * any(map(is_url, step.files)), *map(str, paths))
+
+
+@contextlib.contextmanager
+def _trusting(trusted: tuple[str, ...]) -> Generator[None]:
+    token = calls.trusted.set(trusted)
+    try:
+        yield
+    finally:
+        calls.trusted.reset(token)
 
 
 def _performed(
@@ -100,7 +128,8 @@ def _performed(
         if has_engine(step) and (None, None) in zip(states, stamp[1:], strict=False):
             # Only the workers of the engine may have the file.
             step = replace(step, options={**step.options, "cache": False})
-    ended = yield from _find_or_compute(client, step, place, stamp, values, remote)
+    trusted = _trusted(step, [path for path in files.paths if not is_url(path)])
+    ended = yield from _find_or_compute(client, step, place, stamp, values, remote, trusted)
     checked = place.with_newcomers(ended.work)
     if checked is not place and _lacked_files(client, step, checked, ended):
         refreshes = {"cache_refresh": True} if step.options["cache"] and not ended.is_cached else {}
@@ -176,14 +205,21 @@ def _options(step: Step, place: Place) -> dict[str, Any]:
 
 
 def _computed(
-    client: Client, step: Step, place: Place, args: list[Any], kwargs: dict[str, Any]
+    client: Client,
+    step: Step,
+    place: Place,
+    args: list[Any],
+    kwargs: dict[str, Any],
+    trusted: tuple[str, ...] | None = None,
 ) -> Future[Any]:
-    """Without the cache, and with the files that have to be sent."""
+    """Without the cache, and with the files that have to be sent. With `trusted`, the call is observed."""
     function = step.function
+    if trusted is not None:
+        function, args = observed, [trusted, function, *args]
     if place.sent:
         function, args = with_copies, [function, parcels(place.sent), *args]
-        if isinstance(step.function, TaskFunction):
-            function = TaskFunction(function, step.function.merged_options(TaskOptions()))
+    if function is not step.function and isinstance(step.function, TaskFunction):
+        function = TaskFunction(function, step.function.merged_options(TaskOptions()))
     options = _options(step, place) | {"cache": False}
     future: Future[Any] = client.options(**options).submit(function, *args, **kwargs)
     return future
@@ -196,6 +232,7 @@ def _find_or_compute(
     stamp: tuple[Any, ...],
     values: dict[str, Any],
     remote: Files | None,
+    trusted: tuple[str, ...],
 ) -> Progress:
     args = [values[one.source] for one in step.inputs if one.keyword is None]
     kwargs = {one.keyword: values[one.source] for one in step.inputs if one.keyword is not None}
@@ -208,7 +245,7 @@ def _find_or_compute(
     elif options["cache"]:
         # That way, files are only sent for a miss.
         if place.sent or not _takes_cache(step, stamp):
-            return (yield from _between_cached_tasks(client, step, place, stamp, args, kwargs))
+            return (yield from _between_cached_tasks(client, step, place, stamp, args, kwargs, trusted))
         if remote is not None:
             # The step may run on yet another machine.
             function, args = partial(tasks.with_files, stamp, function), [remote, *args]
@@ -217,7 +254,8 @@ def _find_or_compute(
     if place.sent:
         future = _computed(client, step, place, args, kwargs)
     else:
-        future = client.options(**options).submit(function, *args, **kwargs)
+        with _trusting(trusted):
+            future = client.options(**options).submit(function, *args, **kwargs)
     yield [future]
     return Ended(future, future, _is_hit(future))
 
@@ -251,10 +289,19 @@ def _takes_cache(step: Step, stamp: tuple[Any, ...]) -> bool:
 
 
 def _between_cached_tasks(
-    client: Client, step: Step, place: Place, stamp: tuple[Any, ...], args: list[Any], kwargs: dict[str, Any]
+    client: Client,
+    step: Step,
+    place: Place,
+    stamp: tuple[Any, ...],
+    args: list[Any],
+    kwargs: dict[str, Any],
+    trusted: tuple[str, ...],
 ) -> Progress:
     cached = _beside(client, step, place).options(cache=step.options["cache"])
     call = partial(tasks.ticket, step.function, stamp, step.options.get("result"))
+    if step.version is None and trusted == UNSEEN:
+        # Its call is not observed, so the same step without a lifetime must not find the value.
+        call = partial(call, "cache_ttl")
     ageing: dict[str, Any] = {name: option_of(step, name) for name in ("cache_ttl", "cache_refresh")}
     ticket = cached.options(name=f"{step.name} (key)", **ageing).submit(call, args, kwargs)
     yield [ticket]
@@ -268,7 +315,8 @@ def _between_cached_tasks(
     keep = partial(tasks.kept, step.function)
     # Asking for a new ticket's value would show in the cluster's listings as a failure.
     if _is_hit(ticket):
-        found = cached.options(name=f"{step.name} (load)").submit(keep, ticket, tasks.Unkeyed())
+        with _trusting(trusted):
+            found = cached.options(name=f"{step.name} (load)").submit(keep, ticket, tasks.Unkeyed())
         yield [found]
         if has_value(found):
             return Ended(found, found, True)
@@ -280,10 +328,16 @@ def _between_cached_tasks(
         if work.outcome is not None and work.outcome.detail.startswith(WARNING):
             # The key has the new files or version, but an outdated build has computed the value.
             return Ended(work, work, False)
+    elif language(step.function) == "python" and not has_engine(step) and trusted != UNSEEN:
+        work = _computed(client, step, place, args, kwargs, trusted)
+        yield [work]
+        if work.outcome is not None and work.outcome.detail.startswith(NOT_STORED):
+            return Ended(work, work, False)
     else:
         work = _computed(client, step, place, args, kwargs)
     # It goes before waiting steps, since a value that is not stored yet is lost if the run is killed.
     storing = cached.options(name=f"{step.name} (store)", priority=10)
-    stored = storing.submit(keep, ticket, tasks.Unkeyed(work, call=(step.function, args, kwargs)))
+    with _trusting(trusted):
+        stored = storing.submit(keep, ticket, tasks.Unkeyed(work, call=(step.function, args, kwargs)))
     yield [work, stored]
     return Ended(stored if has_value(work) else work, work, False)
