@@ -9,28 +9,35 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["VARIABLES", "permitted"]
+__all__ = ["VARIABLES", "checked", "permitted"]
 
 VARIABLES: Final = ("CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES")
 """`ROCR_VISIBLE_DEVICES` is not set. HIP numbers only the devices that it leaves, so both would select."""
+_NO_GPUS: Final = ("", "-1")
 
 # Read once, because the environment of a session must not change it.
 _IS_WORKER_ASSIGNING: Final = os.environ.get("ISTHMUS_ASSIGNS_GPUS") == "1"
 
 
 def permitted(variables: Mapping[str, str]) -> dict[str, str]:
-    """The variables to set in this process. Raises `ValueError` if they would select other GPUs."""
+    """The variables that a program may set in this process."""
     if variables.keys().isdisjoint(VARIABLES) or not (_IS_WORKER_ASSIGNING or _is_engine_assigning()):
         return dict(variables)
-    for name in VARIABLES:
-        if variables.get(name, "") not in ("", "-1", os.environ.get(name)):
+    # A worker of Isthmus already hides the GPUs from the tasks that ask for none.
+    allowed = () if _IS_WORKER_ASSIGNING else _NO_GPUS
+    return {name: value for name, value in variables.items() if name not in VARIABLES or value in allowed}
+
+
+def checked(variables: Mapping[str, str]) -> dict[str, str]:
+    """Like `permitted`, but raises `ValueError` if the variables would select other GPUs."""
+    kept = permitted(variables)
+    for name in sorted(variables.keys() - kept.keys()):
+        if variables[name] not in (*_NO_GPUS, os.environ.get(name)):
             raise ValueError(
                 f"{name} cannot be set on a worker that offers GPUs: each task sees the GPUs that were "
                 "assigned to it. Leave it out, and ask for GPUs in the option `resources`"
             )
-    # A worker of Isthmus already hides them from the tasks that ask for none.
-    hidden = VARIABLES if _IS_WORKER_ASSIGNING else ()
-    return {name: value for name, value in variables.items() if name not in hidden}
+    return kept
 
 
 def _is_engine_assigning() -> bool:

@@ -42,7 +42,7 @@ class Body(partial):  # type: ignore[type-arg]
                 os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"
             else:
                 hook.enable_auto_connect = False
-        os.environ.update(gpus.permitted(dict(self.variables)))
+        os.environ.update(gpus.checked(dict(self.variables)))
         if self.max_calls and "_isthmus" in sys.modules:
             self._count_call()
         try:

@@ -140,7 +140,7 @@ def set_up(
         folder: where the files belong, below `folders.ROOT`. Only the worker gives it, in a call of its own
             that says that the setups are complete.
     """
-    env = gpus.permitted(env or {})
+    env = gpus.checked(env or {})
     has_packages = _format.startswith(WITH_PACKAGES)
     if "_isthmus" not in sys.modules:
         _set_up_engine(bool(files) or has_working_dir or has_packages, env)
