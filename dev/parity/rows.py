@@ -184,7 +184,7 @@ ROWS: dict[str, list[Row]] = {
         Row("a registered Swift function", "swift; SwiftFunction*", "TaskFunction.swift"),
         Row("a program", "command*; Command; Command.*", "TaskFunction.command*"),
         Row(
-            "the files that a driver has written",
+            "the files that a task or a driver has written",
             "fetch_files",
             "",
             "Swift submits the function `isthmus_bridge.drivers.written:contents`",

@@ -271,11 +271,12 @@ def test_an_import_that_changes_the_directory_is_warned_of(standing, tmp_path, c
     assert "the import of mover has changed the working directory to /," in caplog.text
 
 
-def test_a_client_leaves_the_standard_library_and_its_tmpdir_to_others(standing, tmp_path, caplog):
+def test_a_client_leaves_the_standard_library_and_its_tmpdir_to_others(standing, tmp_path):
     (tmp_path / "colorsys.py").write_text("")
-    with standing.client(working_dir=tmp_path, env={"TMPDIR": str(tmp_path)}) as first:
-        value(first, "m('colorsys').__name__")
-        assert "tasks import colorsys from the standard library" in caplog.text
+    with standing.client(working_dir=tmp_path) as hiding:
+        error = hiding.submit(abs, 1).exception(60)
+        assert "would import colorsys from the standard library" in str(error)
+    with standing.client(env={"TMPDIR": str(tmp_path)}) as first:
         assert value(first, "m('tempfile').gettempdir()") == str(tmp_path)
     with standing.client() as second:
         assert value(second, "m('colorsys').rgb_to_hsv(0, 0, 0)") == (0, 0, 0)

@@ -11,13 +11,12 @@ import random
 import re
 import shutil
 import subprocess
-import sys
 import threading
 
 import pytest
 from kit.cluster import STORED
 from kit.projects import INDEXES, Machines, draw_layout, installed, project, publish
-from kit.wheels import slow_source, wheel
+from kit.wheels import wheel
 
 from isthmus._tasks.shipping import project_files
 from isthmus._tasks.shipping.packages import request
@@ -392,41 +391,11 @@ def test_a_requirements_file_may_have_a_suffix_in_capitals(machines, monkeypatch
         assert machines.install(name, within=None) == machines.install(within=name) == {"tax": "1.0 public"}
 
 
-def test_a_release_that_an_extra_index_hides_is_named(machines, url):
+def test_an_extra_index_hides_the_releases_of_later_ones(machines, url):
     machines.write({"requirements.txt": f"--extra-index-url {url}/private\nplugin\n"})
-    pip = [sys.executable, "-m", "pip", "--isolated", "download", "--disable-pip-version-check"]
-    pip += ["--no-cache-dir", "-i", f"{url}/public", "-r", "requirements.txt", "-d", "../of-pip"]
-    subprocess.run(pip, cwd=machines.client, env={"PIP_CONFIG_FILE": os.devnull}, check=True)
-    assert (machines.folder / "of-pip/tax-3.0-py3-none-any.whl").exists()
-    words = f"tax is taken from {url}/private, which has 2.0, although {url}/public has 3.0"
-    # The second client finds the environment of the first.
-    for _ in range(2):
-        assert machines.install(within="requirements.txt")["tax"] == "2.0 private"
-        assert words in machines.notes
-    machines.write({"pyproject.toml": project("shop", "tax")})
-    assert machines.install(f"--extra-index-url {url}/private") == {"tax": "2.0 private"}
-    assert words in machines.notes
-
-
-def test_an_extra_index_that_changes_no_version_is_not_warned_of(machines, url, indexes):
-    extra = f"--extra-index-url {url}/private"
-    publish(indexes / "bounded", "bound 1 tax<3")
-    for packages in (["tax==2.0"], ["lib"], [f"-f {url}/bounded/bound/", "bound"]):
-        machines.install(extra, *packages, within=None)
-        assert machines.notes == ""
-    machines.write({"requirements.txt": f"{extra}\ntax", "uv.toml": {"index-strategy": "unsafe-best-match"}})
-    assert (machines.install(within="requirements.txt"), machines.notes) == ({"tax": "3.0 public"}, "")
-
-
-def test_a_hidden_release_is_not_built_for_the_warning(machines, url, indexes, tmp_path):
-    (folder := indexes / "strange/tax").mkdir(parents=True)
-    (tmp_path / "gate").touch()
-    slow_source(folder, "tax", tmp_path / "gate")
-    publish(indexes / "early", "tax 0.5")
-    packages = [f"-i {url}/strange", f"--extra-index-url {url}/early", "tax"]
-    assert machines.install(*packages, within=None) == {"tax": "0.5 early"}
-    assert f"{url}/strange has 1:" in machines.notes
-    assert not (tmp_path / "gate.builds").exists()
+    assert machines.install(within="requirements.txt")["tax"] == "2.0 private"
+    machines.write({"uv.toml": {"index-strategy": "unsafe-best-match"}})
+    assert machines.install(within="requirements.txt")["tax"] == "3.0 public"
 
 
 def test_several_options_can_be_added_to_a_project(machines, url):

@@ -16,6 +16,7 @@ from kit.cluster import DEADLINE_SECONDS, IMPORT_PATH, Cluster, eventually, is_a
 
 import isthmus
 from isthmus._tasks.shipping.shipment import Shipment
+from isthmus_bridge.drivers import written
 from isthmus_bridge.runtime.shipping import folders
 from isthmus_bridge.runtime.shipping.limits import ABANDONED_SECONDS_MIN
 
@@ -163,16 +164,14 @@ def test_variables_that_are_no_plain_texts_keep_clients_apart(standing, monkeypa
         "os.mkdir(b'\\xff'), os.symlink(os.environ['OUTSIDE'], 'link')",
     ],
 )
-def test_what_tasks_write_ends_with_the_last_user_of_the_folder(standing, folder, change):
-    look = (
-        "sorted(str(p) for p in Path().rglob('*') if '__pycache__' not in p.parts), os.getcwd(), os.getpid()"
-    )
+def test_what_tasks_write_does_not_reach_the_next_run(standing, folder, change):
+    look = "sorted(str(p) for p in Path().rglob('*') if '__pycache__' not in p.parts), os.getpid()"
     for _ in range(2):
         with standing.client(working_dir=folder, env={"OUTSIDE": str(folder)}) as client:
-            names, place, pid = value(client, look)
+            names, pid = value(client, look)
             assert names == ["data", "data/input.txt", "helper.py"]
             value(client, change)
-        eventually(lambda place=place, pid=pid: not (os.path.exists(place) or is_alive(pid)), "both end")
+        eventually(lambda pid=pid: not is_alive(pid), "the executor ends")
     assert (folder / "data" / "input.txt").exists()
 
 
@@ -209,21 +208,41 @@ def test_tasks_from_before_a_restart_do_not_bring_the_new_code_to_others(standin
             assert {future.result(DEADLINE_SECONDS) for future in waiting[1::2]} == {""}
 
 
-def test_a_new_cluster_has_none_of_the_files_of_the_last(folder, tmp_path_factory, monkeypatch):
+def test_written_files_can_be_fetched_also_after_the_cluster_has_ended(folder, tmp_path_factory, monkeypatch):
+    monkeypatch.setenv("ISTHMUS_CODE_DIR", str(tmp_path_factory.mktemp("kept")))
+    now, later = tmp_path_factory.mktemp("now"), tmp_path_factory.mktemp("later")
+    with isthmus.Client(slots=1, working_dir=folder) as client:
+        value(client, "m('helper') and Path('model.bin').write_text('old'), Path('data/out.csv').touch()")
+        (folder / "helper.py").write_text("EDITED = True")
+        client.restart_executors()
+        training = client.submit(evaluating("Path('model.bin').write_text('new')"))
+        assert sorted(isthmus.fetch_files(client, training, now)) == [now / "data/out.csv", now / "model.bin"]
+    with isthmus.Client(slots=1, working_dir=folder) as client:
+        assert not value(client, "os.path.exists('model.bin')")
+        isthmus.fetch_files(client, training, later)
+        assert client.submit(written.contents, training.task_id).result()["model.bin"] == b"new"
+    assert (now / "model.bin").read_text() == (later / "model.bin").read_text() == "new"
+
+
+def test_a_cluster_leaves_no_folder_that_was_only_read(folder, tmp_path_factory, monkeypatch):
     kept = tmp_path_factory.mktemp("kept")
     monkeypatch.setenv("ISTHMUS_CODE_DIR", str(kept))
-    for _ in range(2):
-        with isthmus.Client(slots=1, working_dir=folder) as client:
-            value(client, "Path('out.csv').touch(exist_ok=False)")
+    with isthmus.Client(slots=1, working_dir=folder) as client:
+        value(client, "m('helper').__name__")
     eventually(lambda: not os.listdir(kept), "the workers have removed their folders")
 
 
-def test_files_that_end_with_the_folder_are_named_but_caches_are_not(folder, caplog):
-    with isthmus.Client(slots=1, working_dir=folder) as client:
-        value(client, "m('py_compile').compile('helper.py'), Path('.cache').touch()")
-        value(client, "Path('data/out.csv').touch(), Path('my model').touch(), os.mkdir('empty')")
-    [warning] = [message for message in caplog.messages if "files that tasks have written" in message]
-    assert warning.endswith("The files were: data/out.csv, my model")
+def test_written_folders_are_limited_in_age_and_size(tmp_path, monkeypatch):
+    monkeypatch.setattr(folders, "ROOT", str(tmp_path))
+    monkeypatch.setattr(folders, "WRITTEN_BYTES_MAX", 25)
+    worker = tmp_path / "worker-ended"
+    for name, hours, size in [("new", 1, 10), ("older", 2, 10), ("too-much", 3, 10), ("too-old", 25, 0)]:
+        (worker / name / "left").mkdir(parents=True)
+        (worker / name / "model.bin").write_bytes(bytes(size))
+        past = worker.stat().st_mtime - hours * 3_600
+        os.utime(worker / name / "left", (past, past))
+    folders.write_for_worker("worker-next/1", {})
+    assert sorted(os.listdir(worker)) == ["new", "older"]
 
 
 def test_the_folder_of_a_killed_worker_is_removed(tmp_path, monkeypatch):

@@ -117,9 +117,10 @@ def test_an_exception_with_its_own_constructor_is_restored(client: isthmus.Clien
     assert "KeyError: 'the cause'" in str(caught.value.__cause__)
 
 
-def test_an_exception_that_cannot_be_pickled_is_a_remote_error(client: isthmus.Client) -> None:
-    with pytest.raises(isthmus.RemoteError, match="HeldLockError: held") as caught:
+def test_an_exception_keeps_its_class_without_what_cannot_be_pickled(client: isthmus.Client) -> None:
+    with pytest.raises(tasks.HeldLockError, match="held") as caught:
         client.submit(tasks.raise_unrebuildable).result(60)
+    assert not hasattr(caught.value, "lock")
     assert "raise_unrebuildable" in str(caught.value.__cause__)
 
 

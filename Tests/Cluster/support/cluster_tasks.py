@@ -220,7 +220,7 @@ def raise_two_argument_error() -> None:
 
 
 class HeldLockError(Exception):
-    """Cannot be pickled."""
+    """Has an attribute that cannot be pickled."""
 
     def __init__(self) -> None:
         super().__init__("held")

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import pickle
 import signal
+import subprocess
+import sys
 from concurrent.futures import CancelledError
 
 import pytest
@@ -55,10 +57,17 @@ def test_arguments_reach_the_program_unchanged(client, tmp_path):
     assert (done.returncode, done.stderr) == (0, b"")
 
 
-def test_text_that_is_not_in_utf_8_is_warned_of(client):
-    future = client.submit(command("printf", b"caf\xe9", text=True))
-    assert future.result().stdout == "caf\ufffd"
-    assert "printf is not in UTF-8" in future.output.stderr
+@pytest.mark.parametrize("script", [r"printf 'M\374ller'", r"printf 'M\374ller' >&2"])
+def test_text_that_is_not_in_utf_8_is_an_error_as_in_subprocess(client, script):
+    with pytest.raises(UnicodeDecodeError):
+        subprocess.run(["sh", "-c", script], capture_output=True, encoding="utf-8", check=True)
+    with pytest.raises(UnicodeDecodeError, match="of sh is not in UTF-8"):
+        client.submit(command("sh", "-c", script, text=True)).result()
+
+
+def test_standard_error_is_not_cut_inside_a_character(client):
+    script = "import os; os.fdopen(2, 'wb').write('€'.encode() * 400_000)"
+    assert client.submit(command(sys.executable, "-c", script, text=True)).result().stderr.endswith("€€")
 
 
 def test_input_environment_and_folder(client, tmp_path):

@@ -128,20 +128,18 @@ def test_executors_whose_shares_fit_together_stay(cluster: Cluster) -> None:
     assert pids[:2] == pids[2:]
 
 
-def test_the_env_of_a_client_does_not_override_the_assignment(
-    cluster: Cluster, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_an_env_cannot_override_the_assignment(cluster: Cluster) -> None:
     cluster.scheduler()
     cluster.worker("--gpus", "4,")
-    client = cluster.client(env={"CUDA_VISIBLE_DEVICES": "2,3"})
-    for gpus, listed in [(0, ""), (1, "4"), (1, "4")]:
-        view = client.options(resources={"gpu": gpus})
-        assert view.submit(os.getenv, "CUDA_VISIBLE_DEVICES").result(60) == listed
-    assert "CUDA_VISIBLE_DEVICES in env has no effect on workers that offer GPUs" in caplog.text
-    show = isthmus.command("printenv", "CUDA_VISIBLE_DEVICES", env={"CUDA_VISIBLE_DEVICES": "2,3"}, text=True)
-    for gpus, listed in [(0, "\n"), (1, "4\n")]:
-        assert client.options(resources={"gpu": gpus}).submit(show).result(60).stdout == listed
-    assert "CUDA_VISIBLE_DEVICES of a command has no effect" in caplog.text
+    env = {"CUDA_VISIBLE_DEVICES": "2,3"}
+    with pytest.raises(isthmus.InitializerFailed, match="env cannot set CUDA_VISIBLE_DEVICES"):
+        cluster.client(env=env).submit(abs, 1).result(60)
+    view = cluster.client().options(resources={"gpu": 1})
+    show = isthmus.command("printenv", "CUDA_VISIBLE_DEVICES", text=True)
+    with pytest.raises(isthmus.TaskNotLoadable, match="cannot set CUDA_VISIBLE_DEVICES"):
+        view.submit(show, env=env).result(60)
+    assert view.submit(show).result(60).stdout == "4\n"
+    assert view.submit(show, env={"CUDA_VISIBLE_DEVICES": ""}).result(60).stdout == "\n"
 
 
 @pytest.mark.parametrize(

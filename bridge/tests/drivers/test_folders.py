@@ -123,8 +123,6 @@ def test_a_driver_without_changes_is_not_warned_of(driving, tmp_path):
     assert written.NOTICE not in quiet.output.stderr
     with pytest.raises(FileNotFoundError, match="has no files of the task"):
         isthmus.fetch_files(driving, f"{0:016x}-1", tmp_path)
-    with pytest.raises(ValueError, match="needs the engine"):
-        isthmus.fetch_files(driving.client, quiet, tmp_path)
 
 
 TASKS = """

@@ -7,8 +7,10 @@ import subprocess
 import sys
 import threading
 import traceback
+from email.message import Message
 from pathlib import Path
 from typing import Any
+from urllib.error import HTTPError
 
 import pytest
 
@@ -189,12 +191,35 @@ def test_tracebacks_include_causes() -> None:
     assert "TwoArgumentsError: a2" in "".join(traceback.format_exception(type(restored), restored, None))
 
 
-def test_exceptions_that_cannot_be_pickled_are_text() -> None:
-    failure = describe(raised(UnpicklableError(1, 2)))
-    assert failure.pickled is None
-    assert failure.class_name.endswith("UnpicklableError")
-    assert failure.message == "3"
-    assert "in raised" in failure.traceback
+def restored_copy(error: BaseException) -> Any:
+    pickled = describe(raised(error)).pickled
+    assert pickled is not None
+    restored = pickle.loads(pickled)
+    assert type(restored) is type(error)
+    assert str(error) in "".join(traceback.format_exception(type(restored), restored, None))
+    return restored
+
+
+def test_an_http_error_loses_only_its_connection() -> None:
+    with open(__file__, "rb") as body:
+        restored = restored_copy(HTTPError("http://127.0.0.1/", 404, "Not Found", Message(), body))
+    assert (restored.code, restored.reason, restored.fp) == (404, "Not Found", None)
+
+
+def test_what_cannot_be_pickled_is_left_out_at_any_depth() -> None:
+    class BusyError(Exception):
+        def __str__(self) -> str:
+            return f"{self.lock} is busy"
+
+    inner, busy = KeyError(threading.Lock()), BusyError()
+    outer = ConnectionError([inner])
+    outer.lock = busy.lock = threading.Lock()
+    outer.code, outer.itself = 7, outer
+    restored = pickle.loads(describe(raised(outer)).pickled or b"")
+    assert (type(restored), vars(restored)) == (ConnectionError, {"code": 7})
+    assert type(restored.args[0][0]) is KeyError
+    restored_copy(busy)
+    restored_copy(UnpicklableError(1, 2))
 
 
 class ExitingError(Exception):
@@ -205,9 +230,9 @@ class ExitingError(Exception):
         return sys.exit(4)
 
 
-def test_exceptions_whose_methods_exit_are_text() -> None:
+def test_exceptions_whose_methods_exit_keep_their_class() -> None:
     failure = describe(raised(ExitingError()))
-    assert failure.pickled is None
+    assert type(pickle.loads(failure.pickled or b"")) is ExitingError
     assert failure.class_name.endswith("ExitingError")
     assert failure.message == "<no message: its str() raised SystemExit>"
 

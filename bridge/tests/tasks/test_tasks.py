@@ -262,14 +262,15 @@ class TestExceptions:
         error = executor.call(fail).value()
         assert (type(error), error.timeout) == (subprocess.TimeoutExpired, 5)
 
-    def test_an_exception_that_cannot_be_pickled_is_sent_as_text(self, executor: Executor) -> None:
+    def test_an_exception_whose_class_cannot_be_pickled_is_sent_as_text(self, executor: Executor) -> None:
         def fail() -> None:
             import threading
 
             class OddError(Exception):
+                locks = (threading.Lock(),)
+
                 def __init__(self, a: int, b: int) -> None:
                     super().__init__(f"{a} and {b}")
-                    self.lock = threading.Lock()
 
             raise OddError(1, 2)
 

@@ -73,9 +73,10 @@ class Client(ClosableView):
     arguments. It raises `ForkedClientError` for other futures, and for a client that was shut down or has an
     embedded cluster; connect to that with `Client(client.address)`.
 
-    Without `working_dir`, tasks run in their worker's directory. For an embedded cluster, the directory and
-    the import path are those that the program had when it created the client. Submitting after `os.chdir`
-    logs a warning.
+    Without `working_dir`, tasks run in their worker's directory. In an embedded cluster, a task, a job or a
+    new actor runs in the directory that the program has when it submits it. Served queues, steps, Swift
+    functions, jobs of commands and tasks with `concurrency` cannot follow `os.chdir`, so they raise
+    `RuntimeError` after it. The import path is the one that the program had when it created the client.
 
     If a script catches Ctrl-C inside the `with` block, its tasks continue, except that of an interrupted
     `submit`. Without a `with` block, Ctrl-C cancels the awaited tasks, and the program waits for the others

@@ -59,12 +59,11 @@ def test_exceptions_keep_their_class_and_arguments(client: Client) -> None:
     assert not future.running()
 
 
-def test_an_exception_that_cannot_be_pickled_becomes_a_remote_error(client: Client) -> None:
+def test_an_exception_keeps_its_class_without_what_cannot_be_pickled(client: Client) -> None:
     error = client.submit(tasks.raise_unpicklable).exception(WAIT)
-    assert isinstance(error, isthmus.RemoteError)
-    assert "Unpicklable" in error.class_name
-    assert error.message == "stays where it is"
-    assert "raise_unpicklable" in error.traceback
+    assert type(error) is tasks.Unpicklable
+    assert str(error) == "stays where it is"
+    assert "raise_unpicklable" in str(error.__cause__)
 
 
 def test_an_exception_with_its_own_constructor_is_restored(client: Client) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import lru_cache, partial
+from functools import lru_cache
 from typing import Any
 
 import numpy as np
@@ -20,12 +20,6 @@ CALLS = 40
 def long_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
     """Chunks have several calls from the start, however slow the machine is."""
     monkeypatch.setattr(Pace, "next_length", lambda pace: pace.fixed or 20)
-
-
-def test_an_object_that_is_bound_in_the_function_stays_in_its_executor(cluster: Client) -> None:
-    """Programs keep a model that is loaded on first use, or a random generator, in such an object."""
-    counts = cluster.map(partial(lambda seen, item: seen.append(item) or len(seen), []), range(CALLS))
-    assert max(counts) >= 20
 
 
 def reused_results() -> dict[str, tuple[Callable[[], Any], Callable[[Any], Any], Callable[[Any], Any]]]:

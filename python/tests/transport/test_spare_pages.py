@@ -50,6 +50,14 @@ def filled(number):
     return view
 
 
+def test_no_byte_of_a_longer_value_remains():
+    filled(7)
+    shorter = memory.allocate(SIZE - 100)
+    assert shorter[-1] == 7
+    assert len(shorter.obj) == SIZE - 100
+    assert not any(memory._spares._kept[0].memory[SIZE - 100 : SIZE])
+
+
 def test_the_pages_of_a_dropped_value_are_filled_again():
     filled(7)
     assert memory.allocate(SIZE)[-1] == 7

@@ -254,9 +254,4 @@ def _remove(root: Path, *, is_unchanged: bool) -> None:
         today = Path(folders.ROOT, f"{_UNCHANGED}{int(time.time() // _DAY)}")
         today.mkdir(exist_ok=True)
         mark.rename(today / mark.name)
-    # A program may have made folders that nobody can write to.
-    for folder, inner, _ in os.walk(root):
-        for path in (Path(folder, name) for name in inner):
-            if not path.is_symlink():
-                path.chmod(0o700)
-    shutil.rmtree(root)
+    folders.remove_tree(str(root))

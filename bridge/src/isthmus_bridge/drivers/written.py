@@ -1,4 +1,4 @@
-"""Tells a client what its driver has changed in its copy of `working_dir`, and sends it those changes."""
+"""Tells a client what its driver or its tasks have changed in a copy of `working_dir`, and sends that."""
 
 from __future__ import annotations
 
@@ -11,12 +11,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, Literal
 
 from isthmus_bridge.drivers import limits, run_folder
+from isthmus_bridge.runtime.shipping import folders
 from isthmus_bridge.runtime.shipping.modules import EMPTY, WORKING
+from isthmus_bridge.runtime.shipping.sessions import tenants
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["HEADER", "NOTICE", "Piece", "batches", "contents", "notice", "of_task"]
+__all__ = ["HEADER", "NOTICE", "Piece", "batches", "contents", "notice", "of_task", "of_tasks"]
 
 NOTICE: Final = "isthmus: this driver "
 """Begins a line of standard error that clients show even if they do not forward output."""
@@ -62,12 +64,43 @@ def of_task(task: str) -> Iterator[list[Piece]]:
         yield from batches(root)
 
 
+def of_tasks(task: str) -> Iterator[list[Piece]]:
+    """What the client of a task that is no driver has written on this machine, with any of its tasks."""
+    yield from _batched(_pieces_of_tasks(_copies_of(task)))
+
+
+def _copies_of(task: str) -> list[str]:
+    copies = folders.of_session(int(task.partition("-")[0], 16))
+    if not copies:
+        raise FileNotFoundError(
+            f"{socket.gethostname()} has no files of the task {task}: its client has written none in a "
+            "shipped folder on this machine, or they have been removed. For a driver, give its option drives"
+        )
+    return copies
+
+
+def _pieces_of_tasks(copies: list[str]) -> Iterator[Piece]:
+    """A client gets a new copy with each edit. Of several versions of a file, the last one counts."""
+    found = [(Path(copy, WORKING), name) for copy in copies for name in folders.written_in(copy)]
+    found.sort(key=lambda one: (one[0] / one[1]).lstat().st_mtime_ns)
+    yield *HEADER, "", json.dumps({"place": _place(copies[-1]), "folders": {}}).encode()
+    for name, working in {name: working for working, name in found}.items():
+        yield from _entry(working, name, "")
+
+
 def contents(task: str) -> dict[str, bytes]:
-    """The files that an earlier driver has written, for Swift. Run it as a driver of the same engine."""
+    """The files that an earlier task has written, for Swift. Those of a driver need the same engine."""
+    if tenants.write is folders.write_for_worker:
+        copies = _copies_of(task)
+        return _files(copies[-1], _pieces_of_tasks(copies))
     root = run_folder.find(task)
+    return _files(root, _pieces(root)) if root else {}
+
+
+def _files(root: str, pieces: Iterator[Piece]) -> dict[str, bytes]:
     files: dict[str, bytes] = {}
     parts: dict[str, list[bytes]] = {}
-    for kind, name, _, data in _pieces(root) if root else ():
+    for kind, name, _, data in pieces:
         if kind == "part":
             parts.setdefault(name, []).append(data)
         elif kind == "outside":
@@ -91,9 +124,13 @@ def _place(root: str) -> str:
 
 def batches(root: str) -> Iterator[list[Piece]]:
     """The changes in the folder of a driver."""
+    return _batched(_pieces(root))
+
+
+def _batched(pieces: Iterator[Piece]) -> Iterator[list[Piece]]:
     batch: list[Piece] = []
     size = 0
-    for piece in _pieces(root):
+    for piece in pieces:
         batch.append(piece)
         size += sum(map(len, piece))
         if size >= limits.PIECE_BYTES:
@@ -107,8 +144,8 @@ def _pieces(root: str) -> Iterator[Piece]:
     (written, removed), sent, working = run_folder.changes(root), run_folder.sent(root), Path(root, WORKING)
     if written:
         needed = {str(above) for name in written for above in (name, *Path(name).parents)}
-        folders = {name: origin for name, origin in run_folder.sent_folders(root).items() if name in needed}
-        yield *HEADER, "", json.dumps({"place": _place(root), "folders": folders}).encode()
+        origins = {name: origin for name, origin in run_folder.sent_folders(root).items() if name in needed}
+        yield *HEADER, "", json.dumps({"place": _place(root), "folders": origins}).encode()
     for name in run_folder.outside(root):
         yield "outside", name, "", os.fsencode(f"{root}/{name} on {socket.gethostname()}")
     # These come first, because a folder may have taken the name of a file.

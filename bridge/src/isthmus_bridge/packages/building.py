@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from isthmus_bridge.base.oldest import OLDEST, numbers
-from isthmus_bridge.packages import bundle, essentials, local, origins, shadowed, tables
+from isthmus_bridge.packages import bundle, essentials, local, origins, tables
 from isthmus_bridge.packages.cache import Entry
 from isthmus_bridge.packages.plans import PackagesError, Plan, name_of
 from isthmus_bridge.packages.projects import Project
@@ -140,9 +140,7 @@ def _build(plan: Plan, uv: Uv, lent: dict[str, str]) -> None:
     if is_cached and plan.refresh and not settings.is_offline:
         options.append("--refresh")
     if plan.is_project:
-        project = Project(uv, tree, asked, settings)
-        project.install(options)
-        shadowed.warn(uv, asked, settings, project.requirements(), project.settled())
+        Project(uv, tree, asked, settings).install(options)
     else:
         is_pinned = not asked.packages and all("--hash" in one or one.startswith("-") for one in asked.lines)
         settings.add(found_from(plan.folder, tree)[1], asked.settings, uv.note, is_pinned=is_pinned)
@@ -151,7 +149,6 @@ def _build(plan: Plan, uv: Uv, lent: dict[str, str]) -> None:
             options.append("--require-hashes")
         uv.use(settings)
         _install(uv, asked, options)
-        shadowed.warn(uv, asked, settings, [], set())
     site = uv.target / bundle.SITE
     for info in site.glob("*.dist-info"):
         name, found = origins.release_of(info.name)

@@ -77,25 +77,6 @@ class Project:
                 raise
             raise PackagesError(f"{error}\n{_ADVICE}") from None
 
-    def requirements(self) -> list[str]:
-        """Those that the project itself has for what is installed."""
-        own = self._workspace.own
-        found = [*get(own, "project.dependencies", list, str)]
-        for table, chosen in (
-            (get(own, "project.optional-dependencies"), self._extras),
-            (get(own, "dependency-groups"), list(map(name_of, self._groups))),
-        ):
-            found += [one for name, some in table.items() if name_of(name) in chosen for one in some]
-        # A table in a group includes another group.
-        return [one for one in found if isinstance(one, str)]
-
-    def settled(self) -> set[str]:
-        """The packages for which the lock or `tool.uv.sources` chooses the index."""
-        names = {one["name"] for one in get(self._lock or {}, "package", list, dict)}
-        for document in self._workspace.projects.values():
-            names.update(map(name_of, get(document, "tool.uv.sources")))
-        return names
-
     def _install(self, options: list[str]) -> None:
         workspace, locked = self._workspace, {}
         if self._lock is not None:

@@ -15,42 +15,73 @@ slots, which Python omits, are restored too.
 
 from __future__ import annotations
 
+import builtins
 import copyreg
 import io
 import pickle
 import types
 from typing import Any
 
-__all__ = ["dump", "is_needed", "rebuild"]
+__all__ = ["dump", "is_needed", "parts", "rebuild"]
 
 _HEAP_TYPE = 1 << 9
 """The flag of a class that was created at run time, and not by the interpreter."""
+_GROUP = getattr(builtins, "BaseExceptionGroup", None)
 
 
 def rebuild(kind: type[BaseException], args: tuple[Any, ...]) -> BaseException:
     """Create an exception with these `args` without calling its own constructor. Called during unpickling."""
-    base: Any = kind
-    # Do not follow the MRO: only the base class that determines the object's layout can create it.
-    while base.__flags__ & _HEAP_TYPE:
-        base = base.__base__
+    base = _built_in_base(kind)
     made: BaseException = base.__new__(kind, *args)
     base.__init__(made, *args)
     return made
 
 
+def _built_in_base(kind: type) -> Any:
+    base: Any = kind
+    # Do not follow the MRO: only the base class that determines the object's layout can create it.
+    while base.__flags__ & _HEAP_TYPE:
+        base = base.__base__
+    return base
+
+
+def parts(error: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """The `args` for `rebuild`, and the attributes. The pickling of the exception's own class is not used."""
+    kind = type(error)
+    base = _built_in_base(kind)
+    # The class, `args`, and the attributes if there are any.
+    reduced = base.__reduce__(error)
+    attributes = dict(reduced[2] or ()) if len(reduced) > 2 else {}
+    for name in _slots(kind):
+        if hasattr(error, name):
+            attributes[name] = getattr(error, name)
+    if base is _GROUP:
+        # The `args` of a subclass are those of its own constructor.
+        return (base.message.__get__(error), list(base.exceptions.__get__(error))), attributes
+    return reduced[1], attributes
+
+
 def is_needed(error: BaseException, restored: BaseException) -> bool:
     """Whether `restored`, the result of unpickling `error`, lacks information. May raise exceptions."""
-    return bool(_slots(type(error))) or str(error) != str(restored)
+    # The text of a group does not show those of its exceptions.
+    return bool(_slots(type(error))) or _built_in_base(type(error)) is _GROUP or str(error) != str(restored)
 
 
-def dump(error: BaseException) -> bytes:
-    """Pickle `error` and the exceptions inside it for `rebuild`. Raises the exceptions of the picklers."""
+def dump(error: BaseException, *, is_forced: bool = False) -> bytes:
+    """Pickle `error` and the exceptions inside it for `rebuild`. Raises the exceptions of the picklers.
+
+    Unless `is_forced` is set, a class that customises its pickling keeps that.
+    """
     # Import this here, because `pickling` is imported by modules that import this one.
     from isthmus_bridge.pickles.pickling import MAIN
 
+    class Plain(pickle.Pickler):
+        def reducer_override(self, value: Any) -> Any:
+            return _reduced(value, is_forced=is_forced)
+
     file = io.BytesIO()
     try:
-        _Pickler(file, 5).dump(error)
+        Plain(file, 5).dump(error)
         if MAIN not in file.getvalue():
             return file.getvalue()
     except Exception:
@@ -59,7 +90,7 @@ def dump(error: BaseException) -> bytes:
 
     class ByValue(by_value.Pickler):
         def reducer_override(self, value: Any) -> Any:
-            reduced = _reduced(value)
+            reduced = _reduced(value, is_forced=is_forced)
             return super().reducer_override(value) if reduced is NotImplemented else reduced
 
     file = io.BytesIO()
@@ -67,24 +98,14 @@ def dump(error: BaseException) -> bytes:
     return file.getvalue()
 
 
-class _Pickler(pickle.Pickler):
-    def reducer_override(self, value: Any) -> Any:
-        return _reduced(value)
-
-
-def _reduced(value: Any) -> Any:
+def _reduced(value: Any, *, is_forced: bool) -> Any:
     if not isinstance(value, BaseException):
         return NotImplemented
     kind = type(value)
-    if not kind.__flags__ & _HEAP_TYPE or _customises_pickling(kind):
+    if not kind.__flags__ & _HEAP_TYPE or (_customises_pickling(kind) and not is_forced):
         return NotImplemented
-    # The class, `args`, and the attributes if there are any.
-    reduced: Any = value.__reduce__()
-    state = dict(reduced[2] or ()) if len(reduced) > 2 else {}
-    for name in _slots(kind):
-        if hasattr(value, name):
-            state[name] = getattr(value, name)
-    return rebuild, (kind, reduced[1]), state or None
+    args, attributes = parts(value)
+    return rebuild, (kind, args), attributes or None
 
 
 def _customises_pickling(kind: type) -> bool:

@@ -28,7 +28,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.cancellation import TaskCancelled, coroutine
 from isthmus_bridge.tasks.errors import FailedChunk, Failure, describe, element_errors
-from isthmus_bridge.tasks.function_state import state_of
 from isthmus_bridge.values import columns, neutral
 
 if TYPE_CHECKING:
@@ -112,7 +111,6 @@ def _run(
     failure = None
     keeper = _Keeper(len(columns[0]) if columns else 0, is_neutral=is_neutral)
     safe, kept = keeper.safe, keeper.kept
-    state = state_of(function)
     # Not the built-in `map`, which would end silently if the function raises `StopIteration`.
     try:
         if len(columns) == 1:
@@ -127,8 +125,6 @@ def _run(
         raise
     except BaseException as error:
         failure = _failed(error)
-    if state is not None:
-        state.check(function)
     if values and type(values[0]) is CoroutineType:
         return _awaited(function, values, failure, _Keeper(len(values), is_neutral=is_neutral))
     return _ended(function, values, failure)

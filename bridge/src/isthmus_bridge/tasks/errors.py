@@ -27,6 +27,7 @@ _RAISED_BY_CLASSES = (Exception, SystemExit, GeneratorExit)
 
 Requests to stop are not caught.
 """
+_LEFT_OUT = object()
 
 
 class Failure(NamedTuple):
@@ -191,9 +192,17 @@ def _cut(text: str) -> str:
 
 
 def _bounded(error: BaseException) -> bytes | None:
-    """The pickled exception. If that is too large, a copy of the same class without its large parts."""
+    """The pickled exception, or a copy of the same class without what is too large or cannot be pickled."""
     data = _pickled(error)
-    if data is None or len(data) <= EXCEPTION_BYTES_MAX:
+    if data is None:
+        try:
+            error = _stripped(error, {id(error)})
+            # The class's own way of pickling may be what fails.
+            data = _pickled(error) or rebuilding.dump(error, is_forced=True)
+            pickle.loads(data)
+        except _RAISED_BY_CLASSES:
+            return None
+    if len(data) <= EXCEPTION_BYTES_MAX:
         return data
     try:
         smaller = rebuilding.rebuild(type(error), tuple(map(_shortened, error.args)))
@@ -207,6 +216,56 @@ def _bounded(error: BaseException) -> bytes | None:
         return None
     data = _pickled(smaller)
     return data if data is not None and len(data) <= EXCEPTION_BYTES_MAX else None
+
+
+def _stripped(error: BaseException, outer: set[int]) -> BaseException:
+    """A copy without the attributes that cannot be pickled. In `args`, their text takes their place.
+
+    `outer` has the ids of the exceptions that are being copied.
+    """
+    args, attributes = rebuilding.parts(error)
+    kept_args = [_portable(value, outer) for value in args]
+    texts = (_text(value) if kept is _LEFT_OUT else kept for value, kept in zip(args, kept_args, strict=True))
+    copy = rebuilding.rebuild(type(error), tuple(texts))
+    left_out = []
+    for name, value in attributes.items():
+        if (kept := _portable(value, outer)) is _LEFT_OUT:
+            left_out.append(name)
+        else:
+            object.__setattr__(copy, name, kept)
+    # Without them, the `__getattr__` of `HTTPError` raises `KeyError`, even for whoever prints a traceback.
+    for name in left_out if hasattr(type(error), "__getattr__") else ():
+        object.__setattr__(copy, name, None)
+    try:
+        str(copy)
+    except _RAISED_BY_CLASSES:
+        for name in left_out:
+            object.__setattr__(copy, name, _text(attributes[name]))
+    return copy
+
+
+def _portable(value: Any, outer: set[int]) -> Any:
+    """The value, or a copy whose exceptions are stripped; `_LEFT_OUT` if there is none."""
+    if id(value) in outer:
+        return _LEFT_OUT
+    if isinstance(value, BaseException):
+        copy = value if _pickled(value) is not None else _stripped(value, outer | {id(value)})
+        return copy if _pickled(copy) is not None else _LEFT_OUT
+    if type(value) in {list, tuple} and any(isinstance(item, BaseException) for item in value):
+        items = [_portable(item, outer | {id(value)}) for item in value]
+        return _LEFT_OUT if any(item is _LEFT_OUT for item in items) else type(value)(items)
+    try:
+        pickle.loads(dump_by_value(value))
+    except _RAISED_BY_CLASSES:
+        return _LEFT_OUT
+    return value
+
+
+def _text(value: object) -> str:
+    try:
+        return _cut(str(value))
+    except _RAISED_BY_CLASSES:
+        return f"<{_class_name(type(value))}>"
 
 
 def _shortened(value: Any) -> Any:

@@ -1,14 +1,13 @@
-"""Warns if a program submits tasks to its embedded cluster from another working directory."""
+"""Notices that a program has left the folder in which it started its embedded cluster."""
 
 from __future__ import annotations
 
-import logging
 import os
-from collections.abc import Callable
-from functools import partial
-from typing import Final
+import sys
+from typing import TYPE_CHECKING
 
-_logger: Final = logging.getLogger("isthmus")
+if TYPE_CHECKING:
+    from isthmus_bridge.runtime.moved_folder import Move
 
 
 def working_directory() -> str:
@@ -19,28 +18,29 @@ def working_directory() -> str:
         return ""
 
 
-class FolderWatch:
-    """Compares the working directory with that of the cluster. `later` runs an action without any lock."""
+def move_from(start: str | None) -> Move | None:
+    """Where a task that is submitted now has to run; None for the folder of its worker.
 
-    def __init__(self, folder: str, later: Callable[[Callable[[], object]], object]) -> None:
-        self.folder = folder
-        self._later = later
-        self._has_warned = False
+    `start` is the folder of the embedded cluster. It is empty for the client inside a task, and None for
+    other clients, whose folder says nothing about that of their workers.
+    """
+    if start is None:
+        return None
+    if not start and "isthmus_bridge.runtime.moved_folder" not in sys.modules:
+        # No task of this executor has moved.
+        return None
+    folder = working_directory()
+    if folder == start or not folder:
+        return None
+    from isthmus_bridge.runtime.moved_folder import Move, entered
 
-    def look(self) -> None:
-        """Tasks were just submitted. This is a system call, so it is made per frame and not per task."""
-        if self._has_warned:
-            return
-        folder = working_directory()
-        if folder and folder != self.folder:
-            self._has_warned = True
-            self._later(
-                partial(
-                    _logger.warning,
-                    "the working directory is now %s, but the embedded cluster was started in %s, and its "
-                    "tasks resolve relative paths there. Pass absolute paths, or create the client after "
-                    "os.chdir",
-                    folder,
-                    self.folder or "another one",
-                )
-            )
+    return Move(start, folder) if start else entered.get(folder)
+
+
+def refuse_move(move: Move | None, subject: str) -> None:
+    """Raise `RuntimeError` if there is a move, because `subject` cannot follow it."""
+    if move is not None:
+        raise RuntimeError(
+            f"{subject} would run in {move.start}, where the embedded cluster was started, but the working "
+            f"directory is now {move.folder}. Create the client after os.chdir, or change back first"
+        )

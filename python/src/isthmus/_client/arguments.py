@@ -111,8 +111,8 @@ def warn_of_gpu_variables(env: Mapping[str, str] | None) -> None:
     for name in gpus.VARIABLES:
         if env and name in env:
             logging.getLogger("isthmus").warning(
-                "%s in env has no effect on workers that offer GPUs: each task sees the GPUs that were "
-                'assigned to it. Ask for them with resources={"gpu": 1}',
+                "%s in env has no effect on workers that offer GPUs, and those of Isthmus refuse it: each "
+                'task sees the GPUs that were assigned to it. Ask for them with resources={"gpu": 1}',
                 name,
             )
 

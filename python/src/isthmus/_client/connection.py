@@ -17,7 +17,6 @@ from typing import Any, NamedTuple
 import cloudpickle
 
 from .._base import current, limits
-from .._base.folder import FolderWatch
 from .._engines.dask import asks_for_native_workers
 from .._engines.dask import run as _run  # noqa: F401 - loaded now, so that no fork interrupts its import
 from .._session.future_owner import debugging
@@ -200,9 +199,8 @@ class Connection:
 
     def _start(self, submitter: Submitter, shipment: Shipment) -> None:
         self.shipment, engine = shipment, submitter.engine
-        # These warn if tasks would not see what the program sees.
-        if self._folder is not None and not shipment.has_working_dir:
-            engine.outbox.folder = FolderWatch(self._folder, engine.later)
+        if self._folder and not shipment.has_working_dir:
+            engine.start_folder = self._folder
         self.stale = StaleWatch(engine, shipment, is_embedded=self.cluster is not None)
         process_events.live.add(engine)
         self._abandon = weakref.finalize(self, engine.closing.abandon)

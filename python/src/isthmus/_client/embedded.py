@@ -40,7 +40,6 @@ from .state_folder import StateFolder
 
 _DROPPED: Final = "tasks are dropped with the process of the task that submitted them"
 _UNCLEAN_END: Final = "an executor did not end cleanly"
-_REMOVED_FILES: Final = "files that tasks have written "
 #: The number of the system call, which is the same on x86-64 and on Arm.
 _PIDFD_OPEN: Final = 434
 
@@ -396,9 +395,6 @@ class Cluster:
             for event in cluster_log.events(log):
                 if event.message == _UNCLEAN_END:
                     logging.getLogger("isthmus").warning("%s: %s", event.message, event.fields["why"])
-                elif event.message.startswith(_REMOVED_FILES):
-                    files = event.fields["files"]
-                    logging.getLogger("isthmus").warning("%s. The files were: %s", event.message, files)
 
     def _give_up(self, words: str) -> None:
         message = f"the embedded cluster {words}{self.quoted_log()}"

@@ -191,10 +191,10 @@ class View(Calls):
             into an object store, it is split and its calls run again; after `shutdown`, its error is raised
             instead.
 
-            The function is sent once. If a call modifies an object that belongs to it, such as the `self` of
-            a method, later calls in that executor see the change, and the client logs a warning. An attribute
-            that was missing or None may be set once without a warning. The check covers the 256 values
-            closest to the function, and of a library's objects only the public numbers, strings and arrays.
+            The function is sent once. The objects that belong to it are copied like arguments: those of a
+            `partial`, the `self` of a method, and the defaults and closure of a function that is sent by
+            value. If they are large, pass a `chunksize` or make them globals, which the calls in an executor
+            share. Read-only NumPy arrays are not copied.
             """
             submitter = self._connection.session()
             timeout = in_seconds(timeout)

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from isthmus_bridge.values import neutral
 
+from .._base.folder import move_from, refuse_move
 from .._base.function_names import function_name
 from .._base.interrupts import raise_if_from_handler
 from .._protocol import service_records as records
@@ -80,6 +81,9 @@ def describe(
     if options.cache:
         raise TypeError(f"{asked}() drops the values of its tasks, so it cannot cache them: pass cache=False")
     options.warn_if_never_retried()
+    # The arguments of a step also identify it, so they must not depend on the folder.
+    can_move = kind == wire.KIND_PYTHON and asked in {"enqueue", "schedule"} and not options.is_concurrent
+    parts = _in_folder(engine, asked, parts, can_move=can_move)
     options = _sharing(function, options, unfinished_max)
     size = sum(map(len, parts))
     if size > bytes_max:
@@ -134,6 +138,15 @@ def _kept_code(engine: Engine, options: TaskOptions, room: int) -> tuple[bytes, 
         loss = f"this client's py_modules and working_dir, because {why}: install the code where it runs"
         code = shipped.for_job(with_files=False)
     return (code, loss) if len(code) <= room else (b"", f"this client's files and env, because {too_large}")
+
+
+def _in_folder(engine: Engine, asked: str, parts: list[bytes], *, can_move: bool) -> list[bytes]:
+    """The definition and the arguments of a job that runs in the program's current folder."""
+    move = move_from(engine.start_folder)
+    if move is not None and can_move:
+        return [parts[0], move.before(parts[1])]
+    refuse_move(move, f"the function of {asked}()")
+    return parts
 
 
 def _sharing(function: Callable[..., Any], options: TaskOptions, unfinished_max: int | None) -> TaskOptions:

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 from .._protocol.service_records import call_body
 from .._tasks.owner import Owner
 from .._values import requirements
+from .._values.requirements import session_label as session_label  # noqa: PLC0414
 from .call import Call
 from .calls import Calls
 from .handle import calls_of
@@ -56,11 +57,6 @@ class NodeInfo:
         wanted = set(requirements.labels("affinity", affinity) or ())
         avoided = set(requirements.labels("anti_affinity", anti_affinity) or ())
         return min([self.slots, *places]) if wanted <= own and not avoided & own else 0
-
-
-def session_label(session: str) -> str:
-    """The key of the label that only this worker has. Listings leave it out."""
-    return f"isthmus.worker.{session}"
 
 
 class Listing(NamedTuple):

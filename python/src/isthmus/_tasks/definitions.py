@@ -65,9 +65,9 @@ class Definitions:
             return 0
         return outbox.define_once(function, wire.KIND_PYTHON, wire.PICKLE, definition)
 
-    def define_value(self, value: Any) -> int:
+    def define_value(self, value: Any, stand_in: Any = None) -> int:
         """Define a callable with the values that it captures at this moment, and return its number."""
-        return self._define_packed(pack_function(self._engine, value))
+        return self._define_packed(pack_function(self._engine, value, stand_in))
 
     def _define_packed(self, packed: Packed) -> int:
         with self._outbox_lock:

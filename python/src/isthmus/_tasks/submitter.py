@@ -7,13 +7,14 @@ import pickle
 import sys
 from collections.abc import Callable, Sequence
 from concurrent.futures import CancelledError
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 
 from isthmus_bridge.base.client_features import hooks
 from isthmus_bridge.pickles.large_bytes import OUT_OF_BAND_BYTES_MIN, with_out_of_band
 
 from .._base import import_guard as _import_guard
 from .._base import limits
+from .._base.folder import move_from, refuse_move, working_directory
 from .._base.interrupts import raise_if_from_handler
 from .._protocol import client_records, transfer_records, wire
 from .._protocol.client_records import SUBMIT_BYTES
@@ -38,6 +39,8 @@ from .task import TaskFunction
 from .ties.values import submit_tied
 
 if TYPE_CHECKING:
+    from isthmus_bridge.runtime.moved_folder import Move
+
     from .._session.direct.calls import ActorCalls
 
 T = TypeVar("T")
@@ -137,6 +140,10 @@ class Submitter:
             if options.callee:
                 calls = self._actors or self.actor_calls()
                 return calls.submit(number, options, wire.KIND_PYTHON, wire.PICKLE, data, dependencies)
+            # No event tells of `chdir`, and one look for each frame would miss a change between its tasks.
+            if (start := self.engine.start_folder) and working_directory() != start:
+                payload = wire.Payload(wire.PICKLE, data, buffers)
+                return self.add(number, options, wire.KIND_PYTHON, payload, list(dependencies))
             # Most tasks are small, and need none of the checks and copies of `add`.
             ledger, size = self._ledger, SUBMIT_BYTES + len(data)
             kept: Any = "detached" if ledger.detached else data
@@ -220,14 +227,18 @@ class Submitter:
         late: bool = False,
         flags: int = 0,
         queued: Future[Any] | None = None,
+        move: Move | Literal["now"] | None = "now",
     ) -> Future[Any]:
         """Submit a task in its general form: with attachments, dependencies, or for a Swift executor.
 
         `late` means that it belongs to a call that was made before the shutdown. For `queued`, see
         `ActorCalls.submit`. With a placeholder among its dependencies, the call is held; see `held_calls`.
+        `move` is what `move_from` has returned when the program made the call.
         """
         if self._running is not None:
             _import_guard.check("submits tasks")
+        if kind == wire.KIND_PYTHON and not flags and queued is None and not options.callee:
+            arguments = self._in_folder(arguments, options.given, move)
         if hooks and not flags and kind != wire.KIND_COMMAND and queued is None:
             codec, plain, buffers = arguments
             arguments = wire.Payload(codec, with_context(codec, plain, options.given.name), buffers)
@@ -269,6 +280,17 @@ class Submitter:
             number, options, kind, payload, dependencies, size, kept,
             attachments=attachments, upload=upload, flags=flags, late=late, queued=queued,
         )  # fmt: skip
+
+    def _in_folder(
+        self, arguments: wire.Payload, options: TaskOptions, move: Move | Literal["now"] | None
+    ) -> wire.Payload:
+        """The arguments of a Python task that runs in the program's current folder."""
+        found = move_from(self.engine.start_folder) if isinstance(move, str) else move
+        if found is None or arguments.codec != wire.PICKLE:
+            return arguments
+        if options.role is None and options.is_concurrent:
+            refuse_move(found, "a task with concurrency, which shares its process,")
+        return wire.Payload(wire.PICKLE, found.before(arguments.data), arguments.buffers)
 
     def add_held(self, encoded: EncodedCall, future: HeldFuture[Any]) -> None:
         """See `held_calls.TaskMaker`."""

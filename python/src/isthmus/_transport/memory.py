@@ -39,18 +39,23 @@ class _Pages:
                 pages.madvise(mmap.MADV_HUGEPAGE)
         self.memory = memoryview(pages)
         self.filled_at = 0.0
+        #: The size of the last value. All bytes after it are zero.
+        self._used = 0
         #: Each owner refers to it. A weak reference to the owner would not do: in a cycle of garbage, that is
         #: cleared before a finalizer reads the value.
         self._token = object()
         self._unheld = sys.getrefcount(self._token)
 
-    def claim(self) -> memoryview | None:
+    def claim(self, size: int) -> memoryview | None:
         """A view for the next value, unless the last one is still held or another thread claims them too."""
-        owner: Any = (ctypes.c_ubyte * len(self.memory)).from_buffer(self.memory)
+        owner: Any = (ctypes.c_ubyte * size).from_buffer(self.memory)
         owner.token = self._token
         if sys.getrefcount(self._token) != self._unheld + 1:
             return None
         self.filled_at = time.monotonic()
+        # The owner still leads to all pages, so the end of a longer value must not stay in them.
+        ctypes.memset(ctypes.addressof(owner) + size, 0, max(0, self._used - size))
+        self._used = size
         return memoryview(owner).cast("B")
 
 
@@ -91,12 +96,12 @@ def allocate(size: int) -> memoryview:
     # The range is only aligned to a huge page if its size is a multiple of one.
     whole = -(-size // _PAGE_BYTES) * _PAGE_BYTES
     for spare in _spares.fitting(whole):
-        if view := spare.claim():
-            return view[:size]
+        if view := spare.claim(size):
+            return view
     pages = _Pages(whole)
-    view = pages.claim()
+    view = pages.claim(size)
     assert view is not None
     # In an executor, they would count towards the memory limit of the next task.
     if "_isthmus" not in sys.modules and _spares.makes_room(whole):
         _spares.add(pages)
-    return view[:size]
+    return view

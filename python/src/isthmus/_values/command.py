@@ -75,11 +75,11 @@ def command(
         program: a path, or a name that is looked up in `PATH` on the worker.
         args: strings, bytes, paths, numbers, futures, or lists of them.
         input: the standard input: bytes, a str, a `CommandResult`, or a future of one. Default: empty.
-        env: changes to the environment of the worker; None removes a variable. Those that select GPUs
-            have no effect on a worker that offers GPUs.
+        env: changes to the environment of the worker; None removes a variable. A worker that offers GPUs
+            refuses those that select GPUs, unless they are empty.
         cwd: the folder in which the program runs. Default: the worker's current directory.
         check: whether a status other than 0 raises `CommandFailed`.
-        text: whether the output is decoded from UTF-8.
+        text: whether the output is decoded from UTF-8. Other bytes then raise `UnicodeDecodeError`.
     """
     argv = _words((program, *args))
     first = argv[0] if argv else ""

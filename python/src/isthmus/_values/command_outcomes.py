@@ -49,6 +49,18 @@ class CommandFailed(RemoteError):
         return self.message
 
 
+class _OutputNotText(RemoteError, UnicodeDecodeError):
+    """The output of a command with `text=True` is not in UTF-8. `subprocess` raises this class too."""
+
+    def __init__(self, class_name: str, message: str, traceback: str = "") -> None:
+        UnicodeDecodeError.__init__(self, "utf-8", b"", 0, 0, message)
+        self.args = (class_name, message, traceback)
+        self.class_name, self.message, self.traceback = self.args
+
+    def __str__(self) -> str:
+        return self.message
+
+
 def as_result(value: Any) -> Any:
     """A neutral value as a `CommandResult`, if it has that form."""
     return CommandResult(value) if type(value) is dict and value.keys() == _KEYS else value
@@ -56,4 +68,6 @@ def as_result(value: Any) -> Any:
 
 def error_class(name: str, message: str) -> type[RemoteError]:
     """The class for the summary of an error. A user's own error may have the same name."""
+    if name == "CommandOutputNotText":
+        return _OutputNotText
     return CommandFailed if name == "CommandFailed" and message.startswith("exit status ") else RemoteError

@@ -135,6 +135,11 @@ def backend_options(value: Any) -> str | None:
     return _Json(text) if value else None
 
 
+def session_label(session: str) -> str:
+    """The key of the label that only this worker has. Listings leave it out."""
+    return f"isthmus.worker.{session}"
+
+
 def labels(option: str, value: Mapping[str, str] | Pairs | None) -> Pairs | None:
     """Labels of workers by key."""
     if value is None or isinstance(value, tuple):

@@ -10,12 +10,11 @@ with the variables, the client's tasks go to other workers, or fail with `Initia
 - Nested tasks and `detached` clients join the folder of their client as it is.
 - A served queue or a schedule counts as a client of its own. So do all jobs with one function and equal
   settings, whoever has enqueued them, until about a minute after the last one.
-- A changed folder is removed when its last client leaves, and its executors end. The worker logs a warning
-  with the files that tasks have written there, except for hidden ones. An unchanged one stays for the next
-  run as long as it has an executor, whose modules and threads then stay too. `__pycache__` does not count as
-  a change.
-- A worker removes its folders when it ends. Those of a killed worker are removed when another one is made a
-  minute or more later.
+- When the last client of a changed folder leaves, its executors end. The folder then stays for `fetch_files`
+  for a day, within `limits.py`. An unchanged one stays for the next run as long as it has an executor, whose
+  modules and threads then stay too. `__pycache__` does not count as a change.
+- A worker removes its unchanged folders when it ends. Those of a killed worker, and changed ones that are too
+  old, are removed when another folder is made.
 - Drivers have a folder for each attempt instead, which stays while what they have deployed uses it.
 
 The copies are read-only, unless the worker runs as root or the task is a driver. On a restart, the client's

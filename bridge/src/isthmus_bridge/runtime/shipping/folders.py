@@ -1,7 +1,8 @@
 """Keeps the files of clients on this machine, below one root for all executors of a user.
 
-Shipped code is in a folder that the worker names and removes; see `CodeFolders.swift`. Files that have to
-outlast their client, such as those of a pipeline, are in one folder for each content.
+Shipped code is in a folder that the worker names, and removes unless tasks have written there; see
+`CodeFolders.swift`. Files that have to outlast their client, such as those of a pipeline, are in one folder
+for each content.
 
 Changes are made under a lock on the root. A process holds a shared lock on each folder that it uses, and the
 system releases it however the process ends.
@@ -21,7 +22,11 @@ from isthmus_bridge.runtime.shipping.limits import (
     ABANDONED_SECONDS_MIN,
     UNUSED_FOLDERS_MAX,
     UNUSED_SECONDS_MAX,
+    WRITTEN_BYTES_MAX,
+    WRITTEN_FOLDERS_MAX,
+    WRITTEN_SECONDS_MAX,
 )
+from isthmus_bridge.runtime.shipping.modules import WORKING
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -34,8 +39,12 @@ __all__ = [
     "digest",
     "is_as_sent",
     "locked_root",
+    "note_session",
+    "of_session",
+    "remove_tree",
     "remove_unused",
     "write_for_worker",
+    "written_in",
 ]
 
 File = tuple[bytes, bool]
@@ -49,6 +58,10 @@ ROOT: Final = os.path.abspath(
 _PREFIX: Final = "code-"
 _OF_A_WORKER: Final = "worker-"
 _LAST_FILE: Final = "complete"
+_SESSIONS: Final = "sessions"
+"""Has an entry for each session that has used the folder."""
+_LEFT: Final = "left"
+"""A folder that the worker makes when it gives up a changed copy. Its one entry is named after the size."""
 
 
 @contextlib.contextmanager
@@ -114,6 +127,29 @@ def write_for_worker(folder: str, files: Mapping[str, File]) -> str:
             if not os.path.lexists(os.path.join(path, name)) and not _link_above(path, name):
                 _write(path, name, file, sent)
     return path
+
+
+def note_session(folder: str, session: int) -> None:
+    """Let `of_session` find a folder of `write_for_worker`."""
+    os.makedirs(os.path.join(folder, _SESSIONS, f"{session:016x}"), 0o700, exist_ok=True)
+
+
+def of_session(session: int) -> list[str]:
+    """The folders of this machine in which the tasks of a session have run."""
+    import glob
+
+    marks = glob.glob(f"{glob.escape(ROOT)}/{_OF_A_WORKER}*/*/{_SESSIONS}/{session:016x}")
+    return [os.path.dirname(os.path.dirname(mark)) for mark in marks]
+
+
+def written_in(folder: str) -> list[str]:
+    """The files that tasks have made or changed in `WORKING`, relative to it, without Python's caches."""
+    top = os.path.join(folder, WORKING)
+    found = []
+    for inner, subfolders, names in os.walk(top):
+        subfolders[:] = [name for name in subfolders if name != "__pycache__"]
+        found += [os.path.relpath(os.path.join(inner, name), top) for name in names]
+    return [name for name in found if not is_as_sent(folder, f"{WORKING}/{name}")]
 
 
 def is_as_sent(folder: str, name: str) -> bool:
@@ -196,17 +232,61 @@ def remove_unused() -> None:
             if entry.name.startswith(_OF_A_WORKER):
                 if age > ABANDONED_SECONDS_MIN:
                     _raise_if_used(entry.path)
-                    _remove(entry.path)
+                    _clear_abandoned(entry.path)
                 continue
             _raise_if_used(entry.path)
             kept += 1
             if age > UNUSED_SECONDS_MAX or kept > UNUSED_FOLDERS_MAX:
-                _remove(entry.path)
+                remove_tree(entry.path)
+    _remove_old_written()
 
 
-def _remove(folder: str) -> None:
+def _clear_abandoned(worker: str) -> None:
+    """Do what a killed worker could not: remove its copies, except for those in which tasks have written."""
+    for name in os.listdir(worker):
+        copy = os.path.join(worker, name)
+        if os.path.isdir(os.path.join(copy, _LEFT)) or written_in(copy):
+            os.makedirs(os.path.join(copy, _LEFT), exist_ok=True)
+        else:
+            remove_tree(copy)
+    os.rmdir(worker)
+
+
+def _remove_old_written() -> None:
+    import glob
+
+    left = []
+    for mark in glob.glob(f"{glob.escape(ROOT)}/{_OF_A_WORKER}*/*/{_LEFT}"):
+        with contextlib.suppress(OSError, ValueError):
+            left.append(_measured(mark))
+    total = 0
+    for place, (since, size, copy) in enumerate(sorted(left, reverse=True)):
+        total += size
+        has_room = place == 0 or (place < WRITTEN_FOLDERS_MAX and total <= WRITTEN_BYTES_MAX)
+        if not has_room or time.time() > since + WRITTEN_SECONDS_MAX:
+            with contextlib.suppress(OSError):
+                remove_tree(copy)
+
+
+def _measured(mark: str) -> tuple[float, int, str]:
+    """When the copy with this mark was left, its size and its path."""
+    copy = os.path.dirname(mark)
+    since = os.stat(mark).st_mtime
+    if not os.listdir(mark):
+        paths = (os.path.join(inner, name) for inner, _, names in os.walk(copy) for name in names)
+        os.mkdir(os.path.join(mark, str(sum(os.lstat(path).st_size for path in paths))))
+        os.utime(mark, (since, since))
+    return since, int(os.listdir(mark)[0]), copy
+
+
+def remove_tree(folder: str) -> None:
+    """Remove a folder, also if a task has made folders in it that nobody can write to."""
     import shutil
 
+    for inner, subfolders, _ in os.walk(folder):
+        for path in (os.path.join(inner, name) for name in subfolders):
+            if not os.path.islink(path):
+                os.chmod(path, 0o700)
     shutil.rmtree(folder)
 
 

@@ -10,3 +10,8 @@ UNUSED_SECONDS_MAX: Final = 24 * 3_600
 """After this time, such a folder is removed when the next one is made."""
 ABANDONED_SECONDS_MIN: Final = 60
 """An older folder of a worker without a lock is that of a killed one. A new one is just being locked."""
+WRITTEN_SECONDS_MAX: Final = 24 * 3_600
+"""How long a folder in which tasks have written stays after its last client. Drivers have the same time."""
+WRITTEN_FOLDERS_MAX: Final = 1_000
+WRITTEN_BYTES_MAX: Final = 4 << 30
+"""Of all such folders of a machine. The oldest go first, and the newest always stays."""

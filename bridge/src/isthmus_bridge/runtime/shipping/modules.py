@@ -6,12 +6,12 @@ import os
 import sys
 from typing import TYPE_CHECKING, Final
 
-from isthmus_bridge.runtime import guests, path_order
+from isthmus_bridge.runtime import path_order
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-__all__ = ["EMPTY", "MODULES", "WORKING", "enter"]
+__all__ = ["EMPTY", "MODULES", "WORKING", "enter", "refuse_hidden"]
 
 WORKING: Final = "working_dir"
 MODULES: Final = "py_modules"
@@ -37,17 +37,16 @@ def enter(folder: str, files: Collection[str], has_working_dir: bool, python_pat
     others = [one for one in os.environ.get("PYTHONPATH", "").split(os.pathsep) if one and one not in paths]
     os.environ["PYTHONPATH"] = os.pathsep.join(paths + others)
     path_order.arrange()
-    _warn_of_hidden_modules(files)
 
 
-def _warn_of_hidden_modules(files: Collection[str]) -> None:
-    """The program of the client imports such a file, while its tasks get the standard library's module."""
+def refuse_hidden(files: Collection[str]) -> None:
+    """Raise `ImportError` for a file that the client's program would import, but its tasks would not."""
     paths = (name.partition("/")[2] for name in files if name.endswith(".py"))
     names = {path.removesuffix(".py").removesuffix("/__init__") for path in paths}
     if hidden := sorted(names & sys.stdlib_module_names):
-        guests.warn_client(
-            f"tasks import {', '.join(hidden)} from the standard library, not from the shipped files: "
-            "rename those"
+        raise ImportError(
+            f"tasks would import {', '.join(hidden)} from the standard library, not from the shipped files: "
+            "rename those, or move them out of the shipped folder"
         )
 
 

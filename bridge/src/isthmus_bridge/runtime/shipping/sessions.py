@@ -80,7 +80,11 @@ class Tenants:
         files, tenant.files = tenant.files, {}
         variables = dict(tenant.env)
         level = variables.pop(LEVEL_VARIABLE, None)
+        # The script of a driver has a process of its own, and its folder has another form.
+        is_shared = self.write is folders.write_for_worker
         if not self.is_settled and (folder or variables):
+            if is_shared:
+                modules.refuse_hidden(files)
             path = self.write(folder, files) if folder else ""
 
             def change() -> None:
@@ -90,6 +94,8 @@ class Tenants:
 
             self.for_all_tasks(change)
             self.files, self.folder, self.is_settled = files, path, True
+        if tenant.has_working_dir and is_shared:
+            folders.note_session(self.folder, tenant.session)
         # Sessions that differ only in this variable share their executors.
         if level is not None:
             os.environ[LEVEL_VARIABLE] = level
@@ -140,13 +146,19 @@ def set_up(
         folder: where the files belong, below `folders.ROOT`. Only the worker gives it, in a call of its own
             that says that the setups are complete.
     """
-    env = gpus.permitted(env or {})
+    asked = env or {}
+    env = gpus.permitted(asked)
     has_packages = _format.startswith(WITH_PACKAGES)
     if "_isthmus" not in sys.modules:
         _set_up_engine(bool(files) or has_working_dir or has_packages, env)
         return
     if tenants.is_frozen:
         return
+    if ignored := [name for name, value in asked.items() if value and name not in env]:
+        raise ValueError(
+            f"env cannot set {ignored[0]} on a worker that offers GPUs: each task sees the GPUs that were "
+            "assigned to it. Ask for them in the option resources"
+        )
     tenant = tenants.of(tenants.setting_up)
     if folder is not None:
         tenants.settle(tenant, folder)

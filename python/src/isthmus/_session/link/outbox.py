@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from hashlib import blake2b
 from typing import NamedTuple
 
 from ..._base import limits
-from ..._base.folder import FolderWatch
 from ..._protocol import client_records, wire
 from ..ledger import Ledger
 from .option_sets import DEFAULTS, OptionSet
@@ -72,8 +71,8 @@ class Outbox:
         self.suspends = False
         #: Whether it offers direct calls.
         self.allows_direct = False
-        #: Only the clients of an embedded cluster have one.
-        self.folder: FolderWatch | None = None
+        #: Called after tasks were submitted, once for each frame; see `StaleWatch`.
+        self.after_submit: Callable[[], None] | None = None
 
     def has_room_for(self, frame: Frame) -> bool:
         """Whether the scheduler has granted credit for the tasks of a frame."""
@@ -105,8 +104,8 @@ class Outbox:
             self.task_bytes += self.deferred_task_bytes
             self.deferred_size = self.deferred_tasks = self.deferred_task_bytes = 0
         # `Engine.send_gathered` has looked for the first task.
-        if self.tasks > 1 and self.folder is not None:
-            self.folder.look()
+        if self.tasks > 1 and self.after_submit is not None:
+            self.after_submit()
         # Records that a signal handler has deferred must not be overtaken.
         while self.records and not self.deferred:
             records, size = self.records, self.size

@@ -57,6 +57,8 @@ class Engine:
         self.is_local = search.is_local
         #: Whether all tasks are known to run on this machine. Others may join a cluster at a local address.
         self.shares_files = False
+        #: The argument of `move_from` for the tasks of this session.
+        self.start_folder: str | None = None if running_attempt() is None else ""
         self.ledger = Ledger(self._call_back, session_id)
         self.outage = Outage(reconnect_timeout, self.later)
         self.link = Link(search, hello, self.ledger, self.outage)
@@ -147,8 +149,8 @@ class Engine:
         """
         outbox = self.outbox
         if is_first:
-            if outbox.folder is not None:
-                outbox.folder.look()
+            if outbox.after_submit is not None:
+                outbox.after_submit()
             others = len(self.table) - 1
             if (
                 others

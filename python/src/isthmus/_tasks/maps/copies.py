@@ -1,22 +1,26 @@
-"""Gives each call of a chunk its own copy of its arguments.
+"""Gives each call of a `map` its own copy of its arguments, and of the objects that its function holds.
 
 The arguments of each call become a pickle of their own inside that of the chunk, unless they cannot be
-changed; see `apart`.
+changed; see `apart`. A function that holds objects is such a pickle too, which is loaded once for each call.
 """
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import io
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import groupby
 from operator import itemgetter
+from types import FunctionType
 from typing import Any, Final
 
 from isthmus_bridge.pickles import apart
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.tasks.chunks import ATOMS
+from isthmus_bridge.tasks.copied_calls import CopiedFunction, new_function, set_state
 
+from ..._values.pickling.captured import holds_state
 from ..._values.pickling.packing import Dependency
 from . import limits
 from .pace import Columns
@@ -90,3 +94,51 @@ class _Pickler(apart.Pickler):
     def is_shared(self, value: Any) -> bool:
         """Futures too, whose values the outer pickle gets."""
         return issubclass(type(value), Dependency) or super().is_shared(value)
+
+
+class Copied:
+    """In a pickle, stands for a callable that calls a new copy of `function` each time."""
+
+    def __init__(self, function: Callable[..., Any], name: str) -> None:
+        self._function = function
+        self._name = name
+        self._reduced: tuple[Any, ...] = ()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # As in `_Rows`, this has to happen inside `pack`.
+        if not self._reduced:
+            file = io.BytesIO()
+            buffers = apart.Buffers()
+            _FunctionPickler(file, buffers).dump(self._function)
+            self._reduced = CopiedFunction, (self._name, file.getvalue(), buffers.taken)
+        return self._reduced
+
+
+class _Model:
+    """In a pickle, stands for a function without the objects that it holds."""
+
+    def __init__(self, function: FunctionType) -> None:
+        self._function = new_function(function)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return new_function, (self._function,)
+
+
+class _FunctionPickler(_Pickler):
+    """Leaves the code and the globals of functions to the outer pickle, because all calls share them."""
+
+    def is_shared(self, value: Any) -> bool:
+        """Only functions without state get here."""
+        return type(value) in {FunctionType, _Model} or super().is_shared(value)
+
+    def reducer_override(self, value: Any) -> Any:
+        """See `pickle.Pickler`."""
+        if type(value) is not FunctionType or not holds_state(value):
+            return super().reducer_override(value)
+        contents = {}
+        for place, cell in enumerate(value.__closure__ or ()):
+            # An empty cell raises this.
+            with contextlib.suppress(ValueError):
+                contents[place] = cell.cell_contents
+        attributes = {name: getattr(value, name) for name in ("__defaults__", "__kwdefaults__", "__dict__")}
+        return new_function, (_Model(value),), (attributes, contents), None, None, set_state

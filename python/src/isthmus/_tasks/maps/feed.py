@@ -25,6 +25,7 @@ from ..._base.interrupts import is_interactive
 from ..._base.locks import reentrant_lock
 from ..._session.future_internals import with_causes
 from ..._session.threads.subtasks import current_attempt
+from ..._values.pickling.captured import holds_state
 from ...errors import ExecutorCrashed, LimitExceeded
 from ...future import Future
 from ...options import SwiftFunction, TaskOptions
@@ -397,6 +398,8 @@ def map_chunks(
     single = options.idempotent is False or options.is_concurrent or getattr(function, "never_chunked", False)
     single = single or options.retries is not None or options.result is not None or is_foreign
     single = single or (options.timeout is not None and chunksize is None) or options.drives is not None
+    # The calls of a cached chunk report through one object, which copies would not share.
+    single = single or (bool(options.cache) and holds_state(function))
     if options.timeout is not None and not single:
         options = replace(options, timeout=options.timeout * (chunksize or 1))
     remaining = min((_length(iterable) for iterable in iterables), default=0)

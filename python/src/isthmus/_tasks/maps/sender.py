@@ -1,8 +1,9 @@
 """Turns the elements of a `map` into tasks.
 
 Unless the user has chosen the size of the chunks, they must not change any result. So each call gets its own
-copy of its arguments. Calls with futures or large arguments are sent one by one, because the calls of a chunk
-wait for each other's futures, whose values they share, and which must fit into one store together.
+copy of its arguments and of its function. Calls with futures or large arguments are sent one by one, because
+the calls of a chunk wait for each other's futures, whose values they share, and which must fit into one store
+together.
 """
 
 from __future__ import annotations
@@ -10,19 +11,18 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from types import BuiltinFunctionType, FunctionType
-from typing import Any
+from typing import Any, cast
 
 from isthmus_bridge.base.client_features import hooks, observers
 from isthmus_bridge.tasks.chunks import run_chunk
-from isthmus_bridge.tasks.function_state import run_element
 
 from ..._base import limits as client_limits
+from ..._base.folder import move_from
 from ..._base.function_names import function_name
 from ..._base.interrupts import raise_if_from_handler
 from ..._protocol import wire
 from ..._session.link.option_sets import with_name
-from ..._values.command import Command
+from ..._values.pickling.captured import holds_state
 from ..._values.pickling.diagnosis import too_large_calls, wrapped
 from ..._values.pickling.handles import HandleError
 from ..._values.pickling.packing import pack
@@ -33,12 +33,8 @@ from ..submitter import Submitter
 from ..swift_calls import submit_swift
 from ..ties.values import has_handle, submit_tied
 from . import limits
-from .copies import ChunkTooLarge, separated
+from .copies import ChunkTooLarge, Copied, separated
 from .pace import Chunk, Columns, Pace
-
-
-def _may_have_state(function: object) -> bool:
-    return not isinstance(function, FunctionType | BuiltinFunctionType | type | Command)
 
 
 class Sender:
@@ -69,20 +65,27 @@ class Sender:
             self._context = pinned()
         name = function_name(function)
         options.warn_if_never_retried()
+        #: Later chunks are sent from another thread, when the program may be in another folder.
+        self._move = move_from(self._engine.start_folder)
+        # An engine has to recognise its own object as the function of the task.
+        is_copied = not is_foreign and not isinstance(function, SwiftFunction) and holds_state(function)
         if options.uses_cache() and type(function) is not SwiftFunction:
             function = submitter.cached().wrapped(function, options, is_whole_task=not chunked)
         if not isinstance(function, SwiftFunction):
             self._options = with_name(self._options, f"map({name})" if chunked else name)
-            self._called = function
-            # An engine has to recognise its own object as the function of the task.
-            if chunked or (_may_have_state(function) and not is_foreign):
-                self._called = partial(run_chunk if chunked else run_element, function)
+            self._called = partial(run_chunk, function) if chunked else function
+            stand_in: object = None
+            if is_copied and pace.fixed:
+                stand_in = Copied(self._called, name)
+            elif is_copied:
+                stand_in = partial(run_chunk, cast("Any", Copied(function, name)))
             try:
-                self._number = submitter.definitions.define_value(self._called)
+                self._number = submitter.definitions.define_value(self._called, stand_in)
             except NotSerializable:
                 if not has_handle(submitter.engine, function):
                     raise
                 self._has_handle = True
+        self._is_copied = is_copied
 
     def send(self, columns: Columns) -> Iterator[Chunk]:
         """Submit these calls in as few chunks as possible, and yield each at once."""
@@ -113,7 +116,14 @@ class Sender:
         args = tuple(columns) if self._chunked else tuple(column[0] for column in columns)
         if isinstance(function, SwiftFunction):
             return submit_swift(
-                submitter, function, args, {}, self._options, late=True, chunked=self._chunked
+                submitter,
+                function,
+                args,
+                {},
+                self._options,
+                late=True,
+                chunked=self._chunked,
+                move=self._move,
             )
         call: tuple[Any, Any, Any] = self._called, (args,) if self._chunked else args, {}
         may_split = not pace.fixed and len(columns[0]) > 1
@@ -137,13 +147,16 @@ class Sender:
             return submitter.failed(wrapped(error, f"{error} [among the elements of map]"), late=True)
         is_large = len(data) > limits.CHUNK_PICKLE_BYTES_MAX
         is_large = is_large or any(len(view) > client_limits.VALUE_BYTES_UNASKED_MAX for view in views)
-        pace.is_single = is_large or bool(futures) or (self._has_handle and copies is not args)
+        has_copies = self._is_copied or copies is not args
+        pace.is_single = is_large or bool(futures) or (self._has_handle and has_copies)
         if pace.is_single and may_split:
             return None
         if self._has_handle:
             return submit_tied(submitter, call, self._options, late=True)
         payload = wire.Payload(wire.PICKLE, data, list(map(submitter.keep, views)))
-        return submitter.add(self._number, self._options, wire.KIND_PYTHON, payload, futures, late=True)
+        return submitter.add(
+            self._number, self._options, wire.KIND_PYTHON, payload, futures, late=True, move=self._move
+        )
 
     def forget(self) -> None:
         """No further call is sent."""

@@ -18,7 +18,6 @@ from typing import Any, Final
 
 from isthmus_bridge.base.after_import import after_import
 
-from ..._base.folder import FolderWatch
 from ..._session.threads.engine import Engine
 from ..._values.pickling.packing import registered
 from .shipment import Shipment
@@ -30,14 +29,13 @@ class StaleCodeWarning(RuntimeWarning):
     """A module was edited and reloaded, but tasks may run its old code; see `Client.restart_executors`."""
 
 
-class StaleWatch(FolderWatch):
+class StaleWatch:
     """Knows which reloads matter to a client. It is the outbox's watch only while a warning is due."""
 
     def __init__(self, engine: Engine, shipment: Shipment, *, is_embedded: bool) -> None:
         self._engine, self._shipment = engine, shipment
         #: Whether executors import nothing before this client's next task.
         self._is_embedded = is_embedded
-        self._usual = engine.outbox.folder
         self._begin()
         _watches.add(self)
         if _Reloads not in sys.meta_path:
@@ -54,7 +52,7 @@ class StaleWatch(FolderWatch):
         self._since, self._sequence = time.time(), self._engine.ledger.sequence
         self._due: list[str] = []
         self._told: set[str] = set()
-        self._engine.outbox.folder = self._usual
+        self._engine.outbox.after_submit = None
 
     def all_restarted(self) -> None:
         """All executors of the cluster are new. That does not renew files that were shipped."""
@@ -66,7 +64,7 @@ class StaleWatch(FolderWatch):
         if name not in self._told and self._is_old(path):
             self._told.add(name)
             self._due.append(name)
-            self._engine.outbox.folder = self
+            self._engine.outbox.after_submit = self.look
 
     def _is_old(self, path: str) -> bool:
         shipped = self._shipment.content_of(path)
@@ -85,7 +83,7 @@ class StaleWatch(FolderWatch):
         # A warning runs code of the user, and may be turned into an exception.
         if outbox.is_held_here():
             return
-        outbox.folder = self._usual
+        outbox.after_submit = None
         due, self._due = self._due, []
         names = [name for name in due if not any(f"{name}.".startswith(f"{one}.") for one in registered)]
         if names:

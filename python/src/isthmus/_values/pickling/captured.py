@@ -152,6 +152,21 @@ class Watch:
         return self.compare is None or self.compare(function)
 
 
+def holds_state(function: Callable[..., Any]) -> bool:
+    """Whether a call may change something that belongs to `function`. Globals and classes do not count."""
+    is_plain = type(function) is types.FunctionType and not (
+        function.__closure__ or function.__defaults__ or function.__kwdefaults__ or function.__dict__
+    )
+    if is_plain or is_importable(function):
+        return False
+    try:
+        # Inside a `partial`, a callable object counts as state, like any other object.
+        Watch(functools.partial(function))
+    except Unwatchable:
+        return True
+    return False
+
+
 def _is_same(container: Any, items: tuple[Any, ...]) -> bool:
     return len(container) == len(items) and all(map(is_, container, items))
 

@@ -11,7 +11,6 @@ from typing import Any, Final
 from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.base.exceptions import type_name
 from isthmus_bridge.tasks.chunks import run_chunk
-from isthmus_bridge.tasks.function_state import run_element
 from isthmus_bridge.tasks.graphs import Listing
 
 from ..._base import limits
@@ -25,10 +24,10 @@ _DEPTH_MAX: Final = 8
 Part = tuple[str, Any]
 
 
-def pack_function(client: PickleOwner, value: Any) -> Packed:
-    """Pickle a callable for its definition. An error names the part that has caused it."""
+def pack_function(client: PickleOwner, value: Any, stand_in: Any = None) -> Packed:
+    """Pickle a callable, or what stands for it, for its definition. An error names the responsible part."""
     try:
-        packed = pack(client, value)
+        packed = pack(client, value if stand_in is None else stand_in)
         if packed.size > limits.PAYLOAD_BYTES_MAX:
             raise LimitExceeded(too_large(packed.size), packed.size)
     except LimitExceeded as error:
@@ -133,7 +132,7 @@ def too_large_calls(
 def _of_call(function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Iterator[Part]:
     if type(function) is Listing:
         function = function.function
-    if type(function) is functools.partial and function.func in (run_chunk, run_element):
+    if type(function) is functools.partial and function.func is run_chunk:
         function = function.args[0]
     called = _called(function)
     for n, value in enumerate(args, 1):
