@@ -132,9 +132,10 @@ def test_an_env_cannot_override_the_assignment(cluster: Cluster) -> None:
     cluster.scheduler()
     cluster.worker("--gpus", "4,")
     env = {"CUDA_VISIBLE_DEVICES": "2,3"}
-    with pytest.raises(isthmus.InitializerFailed, match="env cannot set CUDA_VISIBLE_DEVICES"):
+    with pytest.raises(isthmus.IsthmusError, match="CUDA_VISIBLE_DEVICES cannot be set"):
         cluster.client(env=env).submit(abs, 1).result(60)
-    view = cluster.client().options(resources={"gpu": 1})
+    view = cluster.client(env={"CUDA_VISIBLE_DEVICES": ""}).options(resources={"gpu": 1})
+    assert view.submit(os.getenv, "CUDA_VISIBLE_DEVICES").result(60) == "4"
     show = isthmus.command("printenv", "CUDA_VISIBLE_DEVICES", text=True)
     with pytest.raises(isthmus.TaskNotLoadable, match="cannot set CUDA_VISIBLE_DEVICES"):
         view.submit(show, env=env).result(60)

@@ -146,19 +146,13 @@ def set_up(
         folder: where the files belong, below `folders.ROOT`. Only the worker gives it, in a call of its own
             that says that the setups are complete.
     """
-    asked = env or {}
-    env = gpus.permitted(asked)
+    env = gpus.permitted(env or {})
     has_packages = _format.startswith(WITH_PACKAGES)
     if "_isthmus" not in sys.modules:
         _set_up_engine(bool(files) or has_working_dir or has_packages, env)
         return
     if tenants.is_frozen:
         return
-    if ignored := [name for name, value in asked.items() if value and name not in env]:
-        raise ValueError(
-            f"env cannot set {ignored[0]} on a worker that offers GPUs: each task sees the GPUs that were "
-            "assigned to it. Ask for them in the option resources"
-        )
     tenant = tenants.of(tenants.setting_up)
     if folder is not None:
         tenants.settle(tenant, folder)
