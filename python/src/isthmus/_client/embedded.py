@@ -39,7 +39,6 @@ from .hosted import repeat_warnings
 from .state_folder import StateFolder
 
 _UNCLEAN_END: Final = "an executor did not end cleanly"
-_REMOVED_FILES: Final = "files that tasks have written "
 #: The number of the system call, which is the same on x86-64 and on Arm.
 _PIDFD_OPEN: Final = 434
 
@@ -391,9 +390,6 @@ class Cluster:
             for event in cluster_log.events(log):
                 if event.message == _UNCLEAN_END:
                     logging.getLogger("isthmus").warning("%s: %s", event.message, event.fields["why"])
-                elif event.message.startswith(_REMOVED_FILES):
-                    files = event.fields["files"]
-                    logging.getLogger("isthmus").warning("%s. The files were: %s", event.message, files)
 
     def _give_up(self, words: str) -> None:
         message = f"the embedded cluster {words}{self.quoted_log()}"

@@ -80,7 +80,11 @@ class Tenants:
         files, tenant.files = tenant.files, {}
         variables = dict(tenant.env)
         level = variables.pop(LEVEL_VARIABLE, None)
+        # The script of a driver has a process of its own, and its folder has another form.
+        is_shared = self.write is folders.write_for_worker
         if not self.is_settled and (folder or variables):
+            if is_shared:
+                modules.refuse_hidden(files)
             path = self.write(folder, files) if folder else ""
 
             def change() -> None:
@@ -90,6 +94,8 @@ class Tenants:
 
             self.for_all_tasks(change)
             self.files, self.folder, self.is_settled = files, path, True
+        if tenant.has_working_dir and is_shared:
+            folders.note_session(self.folder, tenant.session)
         # Sessions that differ only in this variable share their executors.
         if level is not None:
             os.environ[LEVEL_VARIABLE] = level
