@@ -18,12 +18,16 @@ enum ExecutorContext {
 
     /// These differ between logins, workers or slots, which should share their results.
     private static let sessionVariables: Set<String> = [
-        "CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "HOME", "HOST", "HOSTNAME", "INVOCATION_ID",
-        "JOURNAL_STREAM", "LOGNAME", "MAIL", "OLDPWD", "PATH", "PWD", "PYTEST_CURRENT_TEST", "SHELL", "SHLVL",
-        "STY", "SYSTEMD_EXEC_PID", "TERM", "TMPDIR", "TMUX", "TMUX_PANE", "USER", "VIRTUAL_ENV", "WINDOWID",
-        "_",
+        "COLORTERM", "CUDA_VISIBLE_DEVICES", "DISPLAY", "HIP_VISIBLE_DEVICES", "HOME", "HOST", "HOSTNAME",
+        "INVOCATION_ID", "JOURNAL_STREAM", "LOGNAME", "MAIL", "OLDPWD", "PATH", "PWD", "PYTEST_CURRENT_TEST",
+        "SESSION_MANAGER", "SHELL", "SHLVL", "STY", "SYSTEMD_EXEC_PID", "TERM", "TMPDIR", "TMUX", "TMUX_PANE",
+        "USER", "VIRTUAL_ENV", "WINDOWID", "XAUTHORITY", "_",
     ]
-    private static let sessionPrefixes = ["CONDA_", "ISTHMUS_", "LD_", "PYTHON", "SSH_", "XDG_"]
+    private static let sessionPrefixes = [
+        "CONDA_", "DBUS_", "GNOME_", "ISTHMUS_", "JPY_", "KONSOLE_", "LD_", "PYTHON", "SLURM", "SSH_",
+        "TERM_",
+        "VSCODE_", "WAYLAND_", "WSL_", "XDG_",
+    ]
     /// Linux appends this to the path of a mapped file that has been replaced.
     private static let deleted = " (deleted)"
 

@@ -1,12 +1,12 @@
-"""Reports the reads of variables, and the calls of `os.stat`, through which `exists` and the like work.
+"""Reports the calls of `os.stat`, through which `exists`, `isfile` and the like look for a file.
 
-Python has no audit events for them, and a file that was looked for in vain leaves no other trace.
+Python has no audit event for it, and a file that was looked for in vain leaves no other trace.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 __all__ = ["install"]
@@ -36,27 +36,8 @@ class _Stat:
         return "stat"
 
 
-def _observe(variables: Any, report: Callable[[str, tuple[Any, ...]], None]) -> None:
-    """The object stays the same, because modules have imported it. All its reads use these two methods."""
-    plain: Any = type(variables)
-
-    class Observed(plain):  # type: ignore[misc]
-        def __getitem__(self, name: Any) -> Any:
-            report("os.environ", (name,))
-            return plain.__getitem__(self, name)
-
-        def __iter__(self) -> Iterator[Any]:
-            report("os.environ", ())
-            names: Iterator[Any] = plain.__iter__(self)
-            return names
-
-    variables.__class__ = Observed
-
-
 def install(report: Callable[[str, tuple[Any, ...]], None]) -> None:
-    """`report` is called like an audit hook: with a path and whether it is missing, or a variable's name."""
-    _observe(os.environ, report)
-    _observe(os.environb, report)
+    """`report` is called like an audit hook, with the path and whether it is missing."""
     reporting = _Stat(report)
     # `shutil` and others ask these sets what the function supports.
     for functions in (os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks):

@@ -8,8 +8,8 @@ folder or pattern counts with up to 10,000 entries, unless the call modifies it 
 Python. A path that was only looked for must still exist, or still be missing. The configuration files at the
 top of a `working_dir` count by name, because libraries look for them.
 
-The audit hook and the probes stay installed after the call. The hook slows down code that calls `id()` very
-often, such as `copy.deepcopy`.
+The audit hook and the wrapper of `os.stat` stay installed after the call. The hook slows down code that calls
+`id()` very often, such as `copy.deepcopy`.
 """
 
 from __future__ import annotations
@@ -75,10 +75,9 @@ _WRITES: Final = {"os.rename": 1, "os.link": 1, "os.symlink": 1, "os.truncate": 
 _STARTS: Final = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1}
 #: The second event shows the use of a connection that an earlier task has opened.
 _CONNECTS: Final = ("socket.connect", "http.client.send")
-#: Isthmus causes these too, when the call uses its client.
-_SHARED_EVENTS: Final = frozenset({*_CONNECTS, "os.environ"})
+
 _EVENTS: Final = frozenset(
-    {*_READS, *_WRITES, *_STARTS, *_SHARED_EVENTS, "os.mkdir", "os.stat", "isthmus.read", "isthmus.submit"}
+    {*_READS, *_WRITES, *_STARTS, *_CONNECTS, "os.mkdir", "os.stat", "isthmus.read", "isthmus.submit"}
 )
 #: Libraries run these to examine the machine, as scikit-learn does to count the cores.
 _MACHINE_PROBES: Final = frozenset({"fc-list", "ldconfig", "lscpu", "nvidia-smi", "uname"})
@@ -95,9 +94,8 @@ _READ_NO_DATA: Final = (
 #: What a shell, an option or a script in a command line may take for a path.
 _WORDS: Final = (re.compile(r"""[^\s'"<>|&;()=,]+"""), re.compile(r"""(?<=['"])[^'"]+(?=['"])"""))
 _PATTERN: Final = re.compile(r"[^*]*\*[^/]*\.\w+")
-#: The worker sets these for each slot, and a call may get any slot.
-_OF_A_SLOT: Final = re.compile(r"ISTHMUS_.*|(CUDA|HIP)_VISIBLE_DEVICES")
-_MEMO: Final = type(functools.lru_cache(len))
+#: The worker sets the others for each slot, and a call may get any slot.
+_VARIABLE: Final = re.compile(r"(?!ISTHMUS_|(CUDA|HIP)_VISIBLE_DEVICES)[A-Z][A-Z0-9_]*")
 #: Code with one of these names may depend on a file by its absence, also without `os.stat`.
 _PROBES: Final = frozenset({"access", "exists", "is_dir", "is_file", "isdir", "isfile", "lexists"})
 _PROBE: Final = "probe"
@@ -125,8 +123,9 @@ class Watch:
         self._named: set[tuple[str, str]] = set()
         self._probes = False
         self._has_unsearched = False
-        #: The variables that the call reads. Their values count as they were when it began.
-        self._variables: set[tuple[str, str]] = set()
+        #: Nothing reports which variables a call reads, so all count, as they were when it began. Those of a
+        #: login count only if the code names them.
+        self._variables = {(ENVIRONMENT, "")}
         self._environment = dict(os.environ)
         #: The inputs whose changes a hit cannot notice, each with words for what the call does.
         self._unseen: dict[tuple[str, str], str] = {}
@@ -163,8 +162,8 @@ class Watch:
         found = set(_names(values))
         self._probes |= (_PROBE, "") in found
         self._has_unsearched |= (_UNSEARCHED, "") in found
-        self._variables |= found & {(ENVIRONMENT, "")}
-        self._named |= found - {(_PROBE, ""), (_UNSEARCHED, ""), (ENVIRONMENT, "")}
+        self._variables |= {(kind, name) for kind, name in found if kind == VARIABLE}
+        self._named |= found - {(_PROBE, ""), (_UNSEARCHED, ""), *self._variables}
         # Compiled libraries read URLs without an audit event.
         if url := next((name for _, name in found if is_url(name) and not name.startswith("file:")), None):
             self._unseen[NETWORK, ""] = f"names the URL {shown(url)}"
@@ -174,7 +173,7 @@ class Watch:
         self._outputs.overlaps.mention(path for path in paths if os.path.isdir(os.path.dirname(path) or "."))
 
     def note(self, event: str, arguments: tuple[Any, ...]) -> None:
-        """The call is about to use a file, a folder, a variable, a program, a server or the cluster."""
+        """The call is about to use a file, a folder, a program, a server or the cluster."""
         if event in _STARTS:
             folder, variables = arguments[2:4] if event == "subprocess.Popen" else (None, None)
             self._note_command(arguments[_STARTS[event]], folder, variables)
@@ -182,8 +181,6 @@ class Watch:
             self._note_task(*arguments)
         elif event == "isthmus.read":
             self._unseen[UNTRACKED, ""] = arguments[0]
-        elif event == "os.environ":
-            self._variables.add((VARIABLE, os.fsdecode(arguments[0])) if arguments else (ENVIRONMENT, ""))
         elif event in _CONNECTS:
             # The address of a Unix socket is a path. `multiprocessing` uses those.
             if event != "socket.connect" or isinstance(arguments[1], tuple):
@@ -193,8 +190,6 @@ class Watch:
 
     def _note_task(self, function: Any, *arguments: Any) -> None:
         """The call mentions what it passes to a nested task. That task's code is among its own already."""
-        # Nothing tells which variables another process reads.
-        self._variables.add((ENVIRONMENT, ""))
         if type(function).__name__ == "Command":
             self._unseen[PROGRAM, ""] = "submits a command"
         if self._submitted_values >= SUBMITTED_VALUES_SEARCHED_MAX:
@@ -230,7 +225,6 @@ class Watch:
         parts = list(map(os.fsdecode, command if isinstance(command, (list, tuple)) else [command]))
         if parts and os.path.basename(parts[0]) not in _MACHINE_PROBES:
             self._unseen[PROGRAM, ""] = "runs a program"
-            self._variables.add((ENVIRONMENT, ""))
         for word in {*parts, *(word for part in parts for form in _WORDS for word in form.findall(part))}:
             # Python and the programs of the system may differ between machines without any effect.
             if PATH.fullmatch(word) and word != sys.executable and not word.startswith(_PROGRAMS):
@@ -285,8 +279,8 @@ class Watch:
         if any(shipped.portable(path) != path for path in returned):
             used.add((SHIPPED, ""))
         states = [(kind, shipped.portable(name), state(kind, name)) for kind, name in used]
-        variables = [one for one in self._variables if not _OF_A_SLOT.fullmatch(one[1])]
-        states += [(kind, name, variables_state(kind, name, self._environment)) for kind, name in variables]
+        for kind, name in self._variables:
+            states.append((kind, name, variables_state(kind, name, self._environment)))
         # With a state, it is a miss for a release that takes it for a missing file.
         states += [(kind, name, "unseen") for kind, name in self._unseen]
         self._outputs.overlaps.require_none()
@@ -338,12 +332,12 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
     if event not in _EVENTS or not _active:
         return
     frame = sys._getframe().f_back
-    if event in {"os.stat", "os.environ"}:
+    if event == "os.stat":
         # That is the frame of the probe.
         frame = frame and frame.f_back
     if event == "os.stat" and not _is_test_of_data(frame, is_missing=arguments[1]):
         return
-    if event in _SHARED_EVENTS and _is_of_client(frame):
+    if event in _CONNECTS and _is_of_client(frame):
         return
     while (
         frame is not None
@@ -382,7 +376,7 @@ def _is_of_client(frame: types.FrameType | None) -> bool:
 
 
 def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
-    """The paths in these values, and without a kind the texts that may be paths.
+    """The paths and variables in these values, and without a kind the texts that may be paths.
 
     `_PROBE` tells that some code asks whether files exist, and `_UNSEARCHED` that values were left out.
     """
@@ -396,9 +390,9 @@ def _names(due: list[Any]) -> Iterator[tuple[str, str]]:
             if PATH.fullmatch(str(value)):
                 yield "" if issubclass(kind, str) else FILE, str(value)
             continue
-        if kind is _MEMO and value.cache_info().currsize:
-            # It may answer with a variable that an earlier task has read.
-            yield ENVIRONMENT, ""
+        if kind is types.CodeType and not {"environ", "getenv"}.isdisjoint(value.co_names):
+            texts = (one for one in value.co_consts if type(one) is str)
+            yield from ((VARIABLE, text) for text in texts if _VARIABLE.fullmatch(text))
         if kind is types.CodeType and not _PROBES.isdisjoint(value.co_names):
             yield _PROBE, ""
         if len(due) < INPUT_VALUES_SEARCHED_MAX:
