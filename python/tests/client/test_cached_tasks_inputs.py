@@ -160,7 +160,7 @@ def test_each_variable_that_is_read_counts(tmp_path: Path, monkeypatch: pytest.M
     readers = variable_readers()
     assert hits(SHOP_REGION="north") == []
     assert hits() == list(readers)
-    assert {"an item", "getenv", "a missing one", "a library"} <= set(hits(OTHER_SHOP="unread"))
+    assert hits(SSH_TTY="/dev/pts/77") == list(readers)
     assert hits(SHOP_REGION="south", SHOP_NEW_REGION="east", REGION="west") == []
     assert not any(b"south" in file.read_bytes().partition(b"]]\n")[0] for file in tmp_path.iterdir())
 

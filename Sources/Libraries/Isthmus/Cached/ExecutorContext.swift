@@ -89,6 +89,8 @@ enum ExecutorContext {
     /// - Parameter variable: `NAME=value`.
     private static func isOfSession(_ variable: String) -> Bool {
         let name = String(variable.prefix { $0 != "=" })
+        // These tell the programs of one batch job which part of the work is theirs.
+        if name == "SLURM_ARRAY_TASK_ID" || name == "SLURM_PROCID" { return false }
         return sessionVariables.contains(name) || sessionPrefixes.contains { name.hasPrefix($0) }
     }
 }

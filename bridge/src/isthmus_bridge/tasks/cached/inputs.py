@@ -16,7 +16,8 @@ import re
 import stat
 import sys
 import time
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Container, Iterator
+from pathlib import Path
 from typing import Final
 
 from isthmus_bridge.base.limits import (
@@ -54,9 +55,9 @@ __all__ = [
     "is_open",
     "is_run_records",
     "open_databases",
+    "may_change",
     "state",
     "tree",
-    "variables_state",
 ]
 
 #: The content of a file, the names in a folder, all files of a folder or pattern, and a variable.
@@ -72,7 +73,7 @@ PRESENCE: Final = "presence"
 APPENDED: Final = "appended"
 #: The place of the shipped files, for a result that has a path into them. This input has no name either.
 SHIPPED: Final = "shipped"
-#: All variables but those of a login. It has no name.
+#: All variables with which the process has started, but those of a login. It has no name.
 ENVIRONMENT: Final = "environment"
 #: A server, a program, and anything else whose changes cannot be seen, such as an actor or a huge folder.
 NETWORK, PROGRAM, UNTRACKED = "network", "program", "untracked"
@@ -83,8 +84,8 @@ UNSEEN: Final = (NETWORK, PROGRAM, UNTRACKED)
 _OF_A_LOGIN: Final = re.compile(
     r"(CUDA|HIP)_VISIBLE_DEVICES|HOME|HOST|HOSTNAME|INVOCATION_ID|JOURNAL_STREAM|LOGNAME|MAIL|OLDPWD|PATH|PWD"
     r"|PYTEST_CURRENT_TEST|SHELL|SHLVL|STY|SYSTEMD_EXEC_PID|TERM|TMPDIR|TMUX|TMUX_PANE|USER|VIRTUAL_ENV"
-    r"|WINDOWID|COLORTERM|DISPLAY|SESSION_MANAGER|XAUTHORITY|_"
-    r"|(PYTHON|SLURM|(CONDA|DBUS|GNOME|ISTHMUS|JPY|KONSOLE|LD|SSH|TERM|VSCODE|WAYLAND|WSL|XDG)_).*"
+    r"|WINDOWID|COLORTERM|DISPLAY|SESSION_MANAGER|XAUTHORITY|_|SLURM(?!_ARRAY_TASK_ID$|_PROCID$).*"
+    r"|(PYTHON|(CONDA|DBUS|GNOME|ISTHMUS|JPY|KONSOLE|LD|SSH|TERM|VSCODE|WAYLAND|WSL|XDG)_).*"
 )
 
 #: How a miss names the inputs that are not simply a path.
@@ -126,11 +127,21 @@ def checked(entry: Entry, trusted: Container[str] = ()) -> Entry | str:
     return entry._replace(data=data)
 
 
+def may_change(entry: Entry) -> bool:
+    """Whether a stored entry has an input that can change while the workers run."""
+    if entry.data[: len(_MARK)] != _MARK:
+        return False
+    line = entry.data[len(_MARK) : entry.data.index(b"\n")]
+    return any(kind != ENVIRONMENT for kind, _, _ in json.loads(line))
+
+
 def state(kind: str, name: str) -> str | None:
     """None if it is missing, or cannot be read."""
     try:
-        if kind in {VARIABLE, ENVIRONMENT}:
-            return variables_state(kind, name, os.environ)
+        if kind == VARIABLE:
+            return _digest(os.environ[name]) if name in os.environ else None
+        if kind == ENVIRONMENT:
+            return _state_of_environment()
         if kind == SETTINGS:
             return _digest(shipped.settings_files())
         if kind == SHIPPED:
@@ -143,11 +154,11 @@ def state(kind: str, name: str) -> str | None:
         return None
 
 
-def variables_state(kind: str, name: str, variables: Mapping[str, str]) -> str | None:
-    """The state of a variable, or of the whole environment."""
-    if kind == ENVIRONMENT:
-        return _digest(sorted(pair for pair in variables.items() if not _OF_A_LOGIN.fullmatch(pair[0])))
-    return _digest(variables[name]) if name in variables else None
+@functools.cache
+def _state_of_environment() -> str:
+    """Later variables are left out, because they depend on the libraries that earlier tasks have imported."""
+    entries = os.fsdecode(Path("/proc/self/environ").read_bytes()).split("\0")
+    return _digest(sorted(entry for entry in entries if not _OF_A_LOGIN.fullmatch(entry.partition("=")[0])))
 
 
 def _state_of_path(kind: str, name: str) -> str:

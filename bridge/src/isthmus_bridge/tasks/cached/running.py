@@ -214,7 +214,7 @@ class Runner:
             return None
         is_small = entry.is_plain and not entry.buffers and len(entry.data) < INLINE_BYTES_MAX
         hit = Detailed(CACHED, value, entry.data if is_small else None)
-        hit.has_inputs = entry is not stored
+        hit.has_inputs = inputs.may_change(stored)
         return hit
 
     def _computed(self, call: _Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Detailed:

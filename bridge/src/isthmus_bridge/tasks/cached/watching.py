@@ -58,7 +58,6 @@ from isthmus_bridge.tasks.cached.inputs import (
     open_databases,
     state,
     tree,
-    variables_state,
 )
 from isthmus_bridge.tasks.cached.keys import wrapped_by
 from isthmus_bridge.tasks.cached.outputs import Outputs, paths_in
@@ -75,7 +74,6 @@ _WRITES: Final = {"os.rename": 1, "os.link": 1, "os.symlink": 1, "os.truncate": 
 _STARTS: Final = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1}
 #: The second event shows the use of a connection that an earlier task has opened.
 _CONNECTS: Final = ("socket.connect", "http.client.send")
-
 _EVENTS: Final = frozenset(
     {*_READS, *_WRITES, *_STARTS, *_CONNECTS, "os.mkdir", "os.stat", "isthmus.read", "isthmus.submit"}
 )
@@ -123,10 +121,8 @@ class Watch:
         self._named: set[tuple[str, str]] = set()
         self._probes = False
         self._has_unsearched = False
-        #: Nothing reports which variables a call reads, so all count, as they were when it began. Those of a
-        #: login count only if the code names them.
-        self._variables = {(ENVIRONMENT, "")}
-        self._environment = dict(os.environ)
+        #: The variables that the code names, with their states before the call.
+        self._variables: dict[str, str | None] = {}
         #: The inputs whose changes a hit cannot notice, each with words for what the call does.
         self._unseen: dict[tuple[str, str], str] = {}
         self._mention([*behind] if self._is_exempt else [function, *arguments])
@@ -162,8 +158,9 @@ class Watch:
         found = set(_names(values))
         self._probes |= (_PROBE, "") in found
         self._has_unsearched |= (_UNSEARCHED, "") in found
-        self._variables |= {(kind, name) for kind, name in found if kind == VARIABLE}
-        self._named |= found - {(_PROBE, ""), (_UNSEARCHED, ""), *self._variables}
+        variables = {(kind, name) for kind, name in found if kind == VARIABLE}
+        self._variables = {name: state(kind, name) for kind, name in variables} | self._variables
+        self._named |= found - {(_PROBE, ""), (_UNSEARCHED, ""), *variables}
         # Compiled libraries read URLs without an audit event.
         if url := next((name for _, name in found if is_url(name) and not name.startswith("file:")), None):
             self._unseen[NETWORK, ""] = f"names the URL {shown(url)}"
@@ -279,8 +276,9 @@ class Watch:
         if any(shipped.portable(path) != path for path in returned):
             used.add((SHIPPED, ""))
         states = [(kind, shipped.portable(name), state(kind, name)) for kind, name in used]
-        for kind, name in self._variables:
-            states.append((kind, name, variables_state(kind, name, self._environment)))
+        states += [(VARIABLE, name, before) for name, before in self._variables.items()]
+        # Nothing reports which other variables a call reads, so all count.
+        states.append((ENVIRONMENT, "", state(ENVIRONMENT, "")))
         # With a state, it is a miss for a release that takes it for a missing file.
         states += [(kind, name, "unseen") for kind, name in self._unseen]
         self._outputs.overlaps.require_none()
