@@ -13,8 +13,11 @@ from isthmus_bridge.engines.dask.private_names import DASK
 from isthmus_bridge.engines.ray.private_names import RAY
 
 ROOT = Path(__file__).resolve().parents[2]
-#: The last one runs as a program, with a Python that may not have the package.
-ALLOWED = ("base/adapters.py", "dask/private_names.py", "ray/private_names.py", "ray/local.py")
+#: The last two run with a Python that may not have the package.
+ALLOWED = (
+    "base/adapters.py", "dask/private_names.py", "ray/private_names.py", "ray/local.py",
+    "ray/driver/startup/sitecustomize.py",
+)  # fmt: skip
 SOURCES = [path for root in ("python/src", "bridge/src") for path in sorted((ROOT / root).rglob("*.py"))]
 
 LIBRARIES = "cloudpickle|ray|dask|distributed"

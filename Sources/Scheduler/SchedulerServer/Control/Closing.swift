@@ -8,7 +8,7 @@ import TaskModel
 extension SchedulerControl {
     /// Ends the ticks of schedules. Returns nil while accepted work goes on, and then what cannot end.
     package func unfinishedWork() async throws(ControlError) -> [String]? {
-        try await ask { .success($0.unfinishedWork()) }
+        try await ask { .success($0.unfinishedWork(of: $0.hosting.services)) }
     }
 
     /// Starts no further jobs and ticks. Returns whether jobs are still running.
@@ -23,11 +23,10 @@ extension SchedulerControl {
     }
 }
 
-extension ControlDesk {
+extension Part {
     fileprivate var hasWorkers: Bool { peers.workerCount > 0 || !configuration.expected.isEmpty }
 
-    fileprivate func unfinishedWork() -> [String]? {
-        let host = hosting.services
+    fileprivate func unfinishedWork(of host: ServiceHost) -> [String]? {
         host.isClosing = true
         let hasTasks = peers.allClients().contains(where: hasTasksOfCluster)
         if hasWorkers, hasTasks || host.working.contains(where: { $0.isAdvancing(host) }) { return nil }

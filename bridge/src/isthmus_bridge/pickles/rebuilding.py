@@ -55,9 +55,9 @@ def parts(error: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
     for name in _slots(kind):
         if hasattr(error, name):
             attributes[name] = getattr(error, name)
-    if base is _GROUP:
+    if _GROUP is not None and base is _GROUP:
         # The `args` of a subclass are those of its own constructor.
-        return (base.message.__get__(error), list(base.exceptions.__get__(error))), attributes
+        return (_GROUP.message.__get__(error), list(_GROUP.exceptions.__get__(error))), attributes
     return reduced[1], attributes
 
 

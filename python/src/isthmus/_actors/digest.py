@@ -34,11 +34,9 @@ def digest_of(
         arguments = dict(bound.arguments)
     # Two scripts may each have a class of this name, and a task that has it by value lacks its source.
     members = dict(vars(constructor)) if isinstance(constructor, type) else {"": constructor}
-    functions = {
-        name: (getattr(inspect.unwrap(member), "__code__", None), inspect.unwrap(member))
-        for name, member in members.items()
-        if isinstance(member, (FunctionType, staticmethod, classmethod))
-    }
+    kinds: tuple[type, ...] = (FunctionType, staticmethod, classmethod)
+    plain = {name: inspect.unwrap(member) for name, member in members.items() if type(member) in kinds}
+    functions = {name: (getattr(function, "__code__", None), function) for name, function in plain.items()}
     return _Digests().of([constructor, functions, arguments, code])
 
 

@@ -54,8 +54,8 @@ __all__ = [
     "is_data",
     "is_open",
     "is_run_records",
-    "open_databases",
     "may_change",
+    "open_databases",
     "state",
     "tree",
 ]

@@ -67,7 +67,7 @@ def _restart_with_stored(key: str) -> None:
         return
     environment = dict(os.environ)
     try:
-        from ray._raylet import GcsClient
+        from ray._raylet import GcsClient  # type: ignore[attr-defined]
 
         store = GcsClient(address=options[0].removeprefix(_STORE_OPTION))
         variables = json.loads(store.internal_kv_get((KEY_PREFIX + key).encode(), None))
