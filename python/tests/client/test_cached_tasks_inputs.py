@@ -127,6 +127,26 @@ def test_a_list_of_files_that_is_too_long_to_search_is_not_trusted(tmp_path: Pat
         assert ("more than 10,000 values" in watch.doubt(())) == is_doubted
 
 
+def test_a_path_that_is_built_from_the_current_folder_follows_it(tmp_path, monkeypatch):
+    def total():
+        return [file.read_text() for file in (Path.cwd() / "data").iterdir()]
+
+    def answer(shop):
+        monkeypatch.chdir(tmp_path / shop)
+        future = client.options(cache=True).submit(total)
+        return future.result(), future.outcome.detail
+
+    for shop in ("north", "south"):
+        (tmp_path / shop / "data").mkdir(parents=True)
+        (tmp_path / shop / "data/sales.csv").write_text(shop)
+    with Client(slots=1) as client:
+        assert [answer(shop) for shop in ("north", "north", "south")] == [
+            (["north"], ""),
+            (["north"], "cached"),
+            (["south"], "computed again: the current folder has changed"),
+        ]
+
+
 def variable_readers() -> dict[str, Callable[[str], Any]]:
     @functools.cache
     def remembered() -> str | None:

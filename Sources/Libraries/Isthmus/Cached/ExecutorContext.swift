@@ -24,7 +24,8 @@ enum ExecutorContext {
         "USER", "VIRTUAL_ENV", "WINDOWID", "XAUTHORITY", "_",
     ]
     private static let sessionPrefixes = [
-        "CONDA_", "DBUS_", "GNOME_", "ISTHMUS_", "JPY_", "KONSOLE_", "LD_", "PYTHON", "SLURM", "SSH_",
+        "CONDA_", "DBUS_", "GNOME_", "ISTHMUS_", "JPY_", "KONSOLE_", "LD_", "POD_", "PYTHON", "RAY_", "SLURM",
+        "SSH_",
         "TERM_",
         "VSCODE_", "WAYLAND_", "WSL_", "XDG_",
     ]
@@ -91,6 +92,7 @@ enum ExecutorContext {
         let name = String(variable.prefix { $0 != "=" })
         // These tell the programs of one batch job which part of the work is theirs.
         if name == "SLURM_ARRAY_TASK_ID" || name == "SLURM_PROCID" { return false }
+        if name.hasSuffix("_THREADS") { return true }
         return sessionVariables.contains(name) || sessionPrefixes.contains { name.hasPrefix($0) }
     }
 }

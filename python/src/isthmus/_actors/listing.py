@@ -64,8 +64,8 @@ def named(client: Any, name: str, changes: Mapping[str, Any]) -> Actor:
     if len(names) > limits.NAMES_SHOWN_MAX:
         known += f" and {len(names) - limits.NAMES_SHOWN_MAX} more (`client.actors()`)"
     raise UnknownActor(
-        f"no actor is named {name!r}. It may have been killed, or have ended with its client, unless it was "
-        f"made with detached=True. Named actors: {known}"
+        f"no actor is named {name!r}. It may have been killed. It also ends with its client unless it has "
+        f"detached=True, and with its worker or the cluster unless it has restarts. Named actors: {known}"
     )
 
 

@@ -36,6 +36,7 @@ __all__ = [
     "DATABASE",
     "ENVIRONMENT",
     "FILE",
+    "FOLDER",
     "NAMES",
     "NETWORK",
     "NO_DATA",
@@ -75,6 +76,8 @@ APPENDED: Final = "appended"
 SHIPPED: Final = "shipped"
 #: All variables with which the process has started, but those of a login. It has no name.
 ENVIRONMENT: Final = "environment"
+#: The current folder, from which the call may have built an absolute path. It has no name.
+FOLDER: Final = "folder"
 #: A server, a program, and anything else whose changes cannot be seen, such as an actor or a huge folder.
 NETWORK, PROGRAM, UNTRACKED = "network", "program", "untracked"
 #: A result with such an input is a hit only for a call that trusts its kind or its name.
@@ -84,14 +87,15 @@ UNSEEN: Final = (NETWORK, PROGRAM, UNTRACKED)
 _OF_A_LOGIN: Final = re.compile(
     r"(CUDA|HIP)_VISIBLE_DEVICES|HOME|HOST|HOSTNAME|INVOCATION_ID|JOURNAL_STREAM|LOGNAME|MAIL|OLDPWD|PATH|PWD"
     r"|PYTEST_CURRENT_TEST|SHELL|SHLVL|STY|SYSTEMD_EXEC_PID|TERM|TMPDIR|TMUX|TMUX_PANE|USER|VIRTUAL_ENV"
-    r"|WINDOWID|COLORTERM|DISPLAY|SESSION_MANAGER|XAUTHORITY|_|SLURM(?!_ARRAY_TASK_ID$|_PROCID$).*"
-    r"|(PYTHON|(CONDA|DBUS|GNOME|ISTHMUS|JPY|KONSOLE|LD|SSH|TERM|VSCODE|WAYLAND|WSL|XDG)_).*"
+    r"|WINDOWID|COLORTERM|DISPLAY|SESSION_MANAGER|XAUTHORITY|_|.*_THREADS|SLURM(?!_ARRAY_TASK_ID$|_PROCID$).*"
+    r"|(PYTHON|(CONDA|DBUS|GNOME|ISTHMUS|JPY|KONSOLE|LD|POD|RAY|SSH|TERM|VSCODE|WAYLAND|WSL|XDG)_).*"
 )
 
 #: How a miss names the inputs that are not simply a path.
 _WORDS: Final = {
     VARIABLE: "the variable {}",
     ENVIRONMENT: "the environment",
+    FOLDER: "the current folder",
     **dict.fromkeys(UNSEEN, "it is not known whether something that the call used"),
     SETTINGS: "the list of settings files in the shipped working directory",
     SHIPPED: "the folder of the shipped code",
@@ -142,6 +146,8 @@ def state(kind: str, name: str) -> str | None:
             return _digest(os.environ[name]) if name in os.environ else None
         if kind == ENVIRONMENT:
             return _state_of_environment()
+        if kind == FOLDER:
+            return _digest(shipped.portable(os.getcwd()))
         if kind == SETTINGS:
             return _digest(shipped.settings_files())
         if kind == SHIPPED:

@@ -42,6 +42,7 @@ from isthmus_bridge.tasks.cached.inputs import (
     DATABASE,
     ENVIRONMENT,
     FILE,
+    FOLDER,
     NAMES,
     NETWORK,
     PATH,
@@ -134,6 +135,7 @@ class Watch:
         #: The paths whose existence the call has tested, and whether each was missing.
         self._tested: dict[str, bool] = {}
         self._folder = stamp(".")
+        self._state_of_folder = state(FOLDER, "")
         self._began = time.time_ns()
 
     def __enter__(self) -> Self:
@@ -276,6 +278,10 @@ class Watch:
         if any(shipped.portable(path) != path for path in returned):
             used.add((SHIPPED, ""))
         states = [(kind, shipped.portable(name), state(kind, name)) for kind, name in used]
+        # An absolute path that the call was not given may come from `Path.cwd()` or `abspath`.
+        given = tuple(f"{name.rstrip('/')}/" for kind, name in self._named if kind != _ARGUMENT)
+        if any(os.path.isabs(name) and not f"{name}/".startswith(given) for _, name in used):
+            states.append((FOLDER, "", self._state_of_folder))
         states += [(VARIABLE, name, before) for name, before in self._variables.items()]
         # Nothing reports which other variables a call reads, so all count.
         states.append((ENVIRONMENT, "", state(ENVIRONMENT, "")))

@@ -103,7 +103,7 @@ class Ending:
         unfinished, sent, accepted = len(self._ledger.table), self._outbox.tasks_sent, self._ledger.accepted
         if self._ledger.direct is not None:
             sent = max(sent, self._ledger.direct.last_call)
-        advice = "Make a new Client."
+        advice = "Make a new Client. One with renew_session=True begins a new session by itself."
         if self.renews:
             advice = "The client goes on with a new session: submit again what is still needed."
         elif unfinished == 1:
