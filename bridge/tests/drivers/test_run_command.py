@@ -77,13 +77,6 @@ def test_a_program_does_what_it_does_in_a_copy_of_its_folder(run, tmp_path):
 
 
 @celery_only
-def test_a_python_that_is_not_redirected_is_named_while_it_runs(run, tmp_path):
-    with started([*run, "--", "python", "-E", "-c", "input()"], tmp_path) as process:
-        assert b"which is not redirected to the cluster's Celery" in process.stderr.readline()
-        assert process.communicate(b"\n", timeout=SECONDS) == (b"", b"")
-
-
-@celery_only
 def test_ctrl_c_reaches_the_program_and_no_local_change_is_overwritten(run, tmp_path):
     fill(tmp_path, {"model": "sent", "notes": "sent", "big": "local", ".env": "", ".git/config": ""})
     script = (

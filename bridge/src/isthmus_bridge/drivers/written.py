@@ -90,7 +90,7 @@ def _pieces_of_tasks(copies: list[str]) -> Iterator[Piece]:
 
 def contents(task: str) -> dict[str, bytes]:
     """The files that an earlier task has written, for Swift. Those of a driver need the same engine."""
-    if tenants.write is folders.write_for_worker:
+    if "_isthmus" in sys.modules and tenants.write is folders.write_for_worker:
         copies = _copies_of(task)
         return _files(copies[-1], _pieces_of_tasks(copies))
     root = run_folder.find(task)
