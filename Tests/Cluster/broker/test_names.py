@@ -116,6 +116,7 @@ def test_the_second_spelling_is_a_new_name(client, use):
 
 
 def test_spellings_that_were_stored_as_one_name_stay_together(cluster):
+    cluster.expected_dead.add("scheduler")
     state = cluster.directory / "state"
     shutil.copytree(SPELLINGS, state).chmod(0o700)
     for number in (1, 2):

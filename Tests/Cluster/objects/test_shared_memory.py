@@ -161,21 +161,27 @@ def test_values_are_copied_if_too_many_descriptors_are_in_sockets(cluster: Clust
     assert use(client, value)
 
 
-def test_arguments_and_results_pass_the_servers_untouched(cluster: Cluster) -> None:
+def own_bytes(pid):
+    """The resident memory without the shared pages that the process maps."""
+    return int(Path(f"/proc/{pid}/status").read_text().partition("RssAnon:")[2].split()[0]) << 10
+
+
+def test_arguments_and_results_pass_the_servers_without_a_copy(cluster: Cluster) -> None:
     servers = [cluster.scheduler().pid, cluster.worker().pid]
     client = cluster.client()
     array = np.arange(COUNT)
     assert use(client, array, times=1)
     # This call is sent together with the definition of its function.
     assert client.submit(len, array).result(60) == COUNT
-    before = sum(map(resident_bytes, servers))
+    # The worker reads a result for its digest, and the scheduler does not even do that.
+    before = resident_bytes(servers[0]) + own_bytes(servers[1])
     large = np.ones(300 << 17)
     future = client.submit(np.negative, large)
     large[:] = 0
     assert future.result(60).sum() == -len(large)
     future.result()[:] = 7
     assert client.submit(np.max, future).result(60) == -1
-    assert sum(map(resident_bytes, servers)) < before + (20 << 20)
+    assert resident_bytes(servers[0]) + own_bytes(servers[1]) < before + (20 << 20)
     del future
     eventually(lambda: not any(map(segments, servers)), "the segments are freed")
 

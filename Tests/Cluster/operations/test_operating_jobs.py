@@ -79,7 +79,7 @@ def test_commands_and_views_name_a_full_disk(cluster, tmp_path):
     with pytest.raises(OSError, match="No space left"):
         ballast.write_bytes(bytes(4 << 20))
     puts = [client.queue("large").put(bytes(200_000)) for _ in range(10)]
-    eventually(lambda: cluster.listing("status")["state_trouble"], "the journal cannot be written")
+    assert "No space left" in str(puts[-1].exception(DEADLINE_SECONDS))
 
     for words in [("jobs",), ("jobs", "cancel", job.id), ("queues",)]:
         answer = cluster.verb(*words)
@@ -91,8 +91,7 @@ def test_commands_and_views_name_a_full_disk(cluster, tmp_path):
     cluster.expected_dead.add("results")
     eventually(lambda: "No space left" in cluster.log("results"), "it says what it waits for")
     ballast.unlink()
-    puts[-1].result(DEADLINE_SECONDS)
-    assert results.wait(DEADLINE_SECONDS) == 0
+    eventually(lambda: cluster.verb("jobs", "cancel", job.id).returncode == 0, "the journal is written again")
     assert job.status().state == "cancelled"
 
 

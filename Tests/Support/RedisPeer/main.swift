@@ -83,7 +83,7 @@ func manage(_ client: Client, _ url: String, _ name: String) async throws {
 /// Publishes the double of each of three numbers in the topic `NAME-done`.
 func echo(_ client: Client, _ url: String, _ name: String) async throws {
     let done = try client.topic(name + "-done", of: Int.self, broker: url)
-    let subscription = try await client.topic(name, of: Int.self, broker: url).subscribe(whenSlow: .wait)
+    let subscription = try await client.topic(name, of: Int.self, broker: url).subscribe(whenSlow: .drop)
     say("subscribed")
     for try await number in subscription.prefix(3) { try await done.publish(2 * number) }
     say("missed \(subscription.missed)")

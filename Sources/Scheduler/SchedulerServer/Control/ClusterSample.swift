@@ -67,8 +67,11 @@ extension SchedulerControl {
         -> [NeutralValue]
     {
         guard try await ask({ .success($0.hosting.isInUse) }) else { return [] }
-        guard case .array(let rows) = try await call(service, verb: verb) else { throw .standby }
-        return rows
+        let answer = try await call(service, verb: verb)
+        if case .array(let rows) = answer { return rows }
+        // A service refuses listings while the state cannot be stored, and the message says why.
+        if let message = answer["message"]?.string { throw .failed(message) }
+        throw .standby
     }
 
     /// The value of one call of a service, or the map of its error.
