@@ -92,6 +92,7 @@ def test_commands_and_views_name_a_full_disk(cluster, tmp_path):
     eventually(lambda: "No space left" in cluster.log("results"), "it says what it waits for")
     ballast.unlink()
     eventually(lambda: cluster.verb("jobs", "cancel", job.id).returncode == 0, "the journal is written again")
+    assert results.wait(DEADLINE_SECONDS) == 0
     assert job.status().state == "cancelled"
 
 
