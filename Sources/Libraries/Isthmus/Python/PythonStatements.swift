@@ -173,6 +173,7 @@ extension PythonReference {
         let outcome = await Task { try await requestExit(after: error) }.result
         if case .failure(let failure) = outcome, failure as? IsthmusError == PythonHolds.failure {
             // The holder may be waiting for this task. The caller gets an error, so the manager does too.
+            // A failure of this later exit is dropped, because the caller has its error by then.
             Task { _ = try? await leave(block, after: error ?? failure) }
         } else {
             block.close()

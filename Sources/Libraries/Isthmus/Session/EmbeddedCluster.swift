@@ -264,6 +264,7 @@ final class EmbeddedCluster: Sendable {
     func awaitWork() async {
         let finished = Waiter<Void>()
         DispatchQueue.global().async {
+            // `finishWork` asks again and reports a loss, so neither the answer nor a failure is needed.
             _ = self.child.withLock { try? self.askToFinishWork(&$0) }
             finished.give(())
         }
