@@ -349,3 +349,48 @@ def test_folders_stay_while_they_are_held_or_have_changes(tmp_path, monkeypatch)
     assert left() == [True, False, False, True]
     monkeypatch.setattr(limits, "KEPT_SECONDS", 0)
     assert left() == [True, False, False, False]
+
+
+ELSEWHERE = """
+import json, os, pathlib, sqlite3, ray
+
+ray.init()
+# Without this file, a new worker takes itself for one on another machine.
+os.rename("../sent.json", "../hidden.json")
+
+class Worker:
+    def call(self, function):
+        return function()
+
+def attempt(function, **options):
+    options["runtime_env"] = {"env_vars": {"IS_NEW": "1"}}
+    actor = ray.remote(Worker).options(**options).remote()
+    try:
+        return ray.get(actor.call.remote(function))
+    except (PermissionError, ray.exceptions.RayActorError) as error:
+        return str(getattr(error, "cause", "died")).partition(" to its")[0]
+
+def read():
+    import sys, tempfile
+    sys.dont_write_bytecode = False
+    import tax
+    with tempfile.TemporaryFile() as file:
+        file.write(b"elsewhere")
+    os.makedirs(".isthmus", exist_ok=True)
+    return tax.TAX
+
+print(json.dumps([
+    attempt(read),
+    attempt(lambda: pathlib.Path("model.bin").write_text("1")),
+    attempt(lambda: os.makedirs("out"), max_concurrency=2),
+    attempt(lambda: sqlite3.connect("out.db").close(), max_concurrency=2),
+    attempt(lambda: os.system("echo 1 >> .isthmus/log")),
+]))
+os.rename("../hidden.json", "../sent.json")
+"""
+
+
+@ray_only
+def test_a_task_of_ray_on_another_machine_cannot_write_to_its_copy(driving):
+    refused = ["a task cannot write model.bin", "a task cannot write out"]
+    assert run(driving, ELSEWHERE) == [19, *refused, "died", "died"]

@@ -119,11 +119,18 @@ def _adapt(ray: Any) -> None:
             raise
         shortage.declare(declared["num_cpus"], usual_get, is_client=ours[0].startswith("ray://"))
         ignored = [name for name, value in declared.items() if value is not None and name not in _CHECKED]
-        for caution in _cautions(nodes, ignored, has_own_folder=bool(given.get("working_dir"))):
-            warnings.warn(caution, RuntimeWarning, stacklevel=2)
+        if ignored:
+            warnings.warn(
+                f"this driver joins the Ray of its cluster, which has CPU={devices.total('CPU', nodes):g}, "
+                f"so ray.init ignores {', '.join(ignored)}",
+                RuntimeWarning,
+                stacklevel=2,
+            )
         return context
 
-    waits = [shortage.checking_get(ray.get), shortage.checking_wait(ray.wait)]
+    has_copies = current.shipped().working_dir and not os.environ[_OWN_PREFIX]
+    get = _explaining_crashes(ray.get) if has_copies else ray.get
+    waits = [shortage.checking_get(get), shortage.checking_wait(ray.wait)]
     waits = list(map(_stoppable, waits)) if "_isthmus" in sys.modules else waits
     for function in (init, *waits):
         # It is pickled by this reference, which leads to Ray's own function on Ray's workers.
@@ -186,21 +193,22 @@ def _stoppable(usual: Any) -> Any:
     return wait
 
 
-def _cautions(nodes: list[dict[str, Any]], ignored: list[str], *, has_own_folder: bool) -> list[str]:
-    """How this job differs from one on a cluster of its own."""
-    found = []
-    if ignored:
-        found.append(
-            f"this driver joins the Ray of its cluster, which has CPU={devices.total('CPU', nodes):g}, so "
-            f"ray.init ignores {', '.join(ignored)}"
-        )
-    shares_folder = not os.environ[_OWN_PREFIX] and current.shipped().working_dir and not has_own_folder
-    if shares_folder and not all(map(_is_here, nodes)):
-        found.append(
-            "Ray's workers on other machines work in copies of this driver's folder, and files that they "
-            "write there stay there: use shared storage for those"
-        )
-    return found
+def _explaining_crashes(usual: Any) -> Any:
+    """Ray blames a lack of memory when a worker is killed for a write; see `startup.sitecustomize`."""
+    from ray.exceptions import RayActorError, WorkerCrashedError
+
+    @functools.wraps(usual)
+    def get(*args: Any, **settings: Any) -> Any:
+        try:
+            return usual(*args, **settings)
+        except (RayActorError, WorkerCrashedError):
+            sys.stderr.write(
+                "isthmus: a worker on another machine also ends if compiled code or a child process writes "
+                "to its copy of the driver's folder. Return such data, or write it to shared storage\n"
+            )
+            raise
+
+    return get
 
 
 def clean_up(_name: str, notes: list[str]) -> None:

@@ -6,8 +6,8 @@ jobs. Workers that can reach the driver's own folder work there, as after a plai
 
 What a program sees:
 
-- A worker on another machine: it works in Ray's copy of the folder as it was at `ray.init`, and the driver
-  warns of that. If the folder had more than 448 MiB, the copy has only the files that the client has sent.
+- A worker on another machine: it works in Ray's copy of the folder as it was at `ray.init`, and cannot
+  write there. If the folder had more than 448 MiB, the copy has only the files that the client has sent.
 - The program's own `working_dir`: workers use Ray's copy of it. If it is a local folder or zip file, no other
   job shares that copy.
 - `env_vars` of the program or a task: they take precedence over the driver's variables. The exception is a

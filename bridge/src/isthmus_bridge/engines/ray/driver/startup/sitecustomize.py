@@ -11,6 +11,7 @@ import contextlib
 import fcntl
 import json
 import os
+import signal
 import sys
 import zlib
 from importlib.machinery import PathFinder
@@ -35,6 +36,7 @@ _IS_DONE = "ISTHMUS_RUN_ENTERED"
 _HAS_VARIABLES = "ISTHMUS_HAS_VARIABLES"
 _STORE_OPTION = "--gcs-address="
 """Only workers have it. The server of Ray Client starts in the `runtime_env` too, but runs no tasks."""
+_CACHE = "__pycache__"
 
 
 def _start() -> None:
@@ -142,6 +144,37 @@ def _enter(run: dict[str, Any], copy: str) -> None:
     os.environ["PWD"] = os.getcwd()
     sys.path[:] = dict.fromkeys([*first, *sys.path, *last])
     os.environ["PYTHONPATH"] = os.pathsep.join(dict.fromkeys([*first, *listed]))
+    is_worker = any(word.startswith(_STORE_OPTION) for word in sys.orig_argv)
+    if is_worker and is_moved and run["working_dir"] and not is_shared:
+        _refuse_writes(copy)
+
+
+def _refuse_writes(copy: str) -> None:
+    """Nobody would ever read a file in this copy. Permissions would not stop a worker that runs as root."""
+
+    def refuse(event: str, arguments: tuple[Any, ...]) -> None:
+        is_opened = event == "open" and arguments[2] & (os.O_WRONLY | os.O_RDWR)
+        if not is_opened and (event != "os.mkdir" or os.path.isdir(arguments[0])):
+            return
+        target = arguments[0]
+        path = "" if isinstance(target, int) else os.path.abspath(os.fsdecode(target))
+        if path.startswith(copy + os.sep) and _CACHE not in path:
+            raise PermissionError(
+                f"a task cannot write {os.path.relpath(path, copy)} to its machine's copy of the driver's "
+                "folder, where the driver does not see it. Return the data, or write it to shared storage"
+            )
+
+    folders = [path for path, _, _ in os.walk(copy) if _CACHE not in path]
+    for folder in folders:
+        os.makedirs(os.path.join(folder, _CACHE), exist_ok=True)
+    sys.addaudithook(refuse)
+    # Compiled code and child processes pass by the hook, and Ray calls nothing at the end of a task. So
+    # Linux ends this worker at such a write, before the task can report success.
+    if sys.platform == "linux":
+        for folder in folders:
+            descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+            fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGKILL)
+            fcntl.fcntl(descriptor, fcntl.F_NOTIFY, fcntl.DN_CREATE | fcntl.DN_MODIFY)
 
 
 def place_of(folder: str) -> list[object]:
