@@ -378,14 +378,13 @@ def test_mistaken_calls_say_what_to_write(client):
     assert client.enqueue(jobs.fetch, "url", timeout=60, kwargs={"timeout": 7}).result(SECONDS) == 7
 
 
-def test_an_update_with_the_function_of_a_step_names_that_of_its_job(client, tmp_path, caplog):
+def test_an_update_with_the_function_of_a_step_names_that_of_its_job(client, tmp_path):
     (tmp_path / "fail-a").touch()
     with pytest.raises(ConnectionError):
         client.enqueue(jobs.one, jobs.note, tmp_path, "a").result(SECONDS)
     assert not client.find_jobs().update(jobs.fetch).changed
-    assert "update()" not in caplog.text
-    assert not client.find_jobs().update(jobs.note).changed
-    assert "note is a step of one" in caplog.text
+    with pytest.raises(ValueError, match="note is a step of one"):
+        client.find_jobs().update(jobs.note)
 
 
 def test_a_step_polls_by_snoozing(client, tmp_path):

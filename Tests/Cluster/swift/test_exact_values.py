@@ -106,8 +106,10 @@ def test_labels_of_columns_come_back(client, frame):
 def test_the_attrs_of_a_frame_come_back_or_are_named(client):
     frame = pd.DataFrame({"height": [1.5]})
     frame.attrs = {"unit": "m", "sensors": [1, {"gain": 0.5}], "bounds": (0, 2)}
-    with pytest.warns(RuntimeWarning, match="without its attrs 'bounds'"):
-        back = client.submit(swift("sameFrame"), frame).result()
+    with pytest.raises(Exception, match="without its attrs 'bounds'"):
+        client.submit(swift("sameFrame"), frame).result()
+    del frame.attrs["bounds"]
+    back = client.submit(swift("sameFrame"), frame).result()
     assert back.attrs == {"unit": "m", "sensors": [1, {"gain": 0.5}]}
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import importlib
 import math
-import warnings
 from datetime import timedelta, timezone
 from typing import Any
 
@@ -78,8 +77,10 @@ class _Restorer:
         result.columns = self._titles(list(made), self._whole(axes["columns"]))
         result.attrs.update(axes.get("attrs", ()))
         if lost := axes.get("lost_attrs"):
-            text = f"a frame returns from Swift without its attrs {', '.join(lost)}, which are not plain data"
-            warnings.warn(f"{text}: pass them beside the frame", RuntimeWarning, stacklevel=1)
+            raise ValueError(
+                f"a frame would return from Swift without its attrs {', '.join(lost)}, which are not of "
+                "basic types: pass them beside the frame"
+            )
         return result
 
     def _titles(self, names: list[str], before: Any) -> Any:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import builtins
-import logging
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
 from functools import partial
@@ -135,18 +134,16 @@ class JobSelection:
             raise TypeError("partials of one function cannot be told apart: call update on each Job")
         changes = run(job_definitions.update(self._client, fn, None, self._filter))
         if not changes.changed and not changes.skipped:
-            self._warn_of_step(jobs.name_of(fn))
+            self._refuse_step(jobs.name_of(fn))
         return changes
 
-    def _warn_of_step(self, name: str) -> None:
+    def _refuse_step(self, name: str) -> None:
         calls = calls_of(self._client)
         for job in self.list(_SEARCHED_JOBS):
             # The job may have been dropped meanwhile.
             page = run(request(calls, "steps", job.id, after=0)) or {"steps": []}
             if job.function != name and any(status_of(row).function == name for row in page["steps"]):
-                words = "update() has changed no job: %s is a step of %s, so pass that function instead"
-                logging.getLogger("isthmus").warning(words, name, job.function)
-                return
+                raise ValueError(f"no job is changed: {name} is a step of {job.function}, so pass that one")
 
     def pause(self) -> bool:
         """Start no further attempt of the function's jobs, also of later ones, until `resume`.

@@ -213,7 +213,7 @@ def test_settings_reach_coroutines_and_count_for_the_cache(cluster: Client, tmp_
             assert cluster.compute(dask.delayed(dask.config.get)(SIZE), cache=tmp_path).result(60) == size
 
 
-def test_tasks_of_one_process_may_end_in_any_order(caplog: pytest.LogCaptureFixture) -> None:
+def test_tasks_of_one_process_may_end_in_any_order_but_share_their_settings() -> None:
     def started(size: str) -> Any:
         with dask.config.set({SIZE: size}):
             settings = pickled()
@@ -221,12 +221,13 @@ def test_tasks_of_one_process_may_end_in_any_order(caplog: pytest.LogCaptureFixt
         coroutine.send(None)
         return coroutine
 
-    first, second = started("1MiB"), started("2MiB")
+    first, second = started("2MiB"), started("2MiB")
+    with pytest.raises(RuntimeError, match="different values"):
+        started("1MiB")
     first.close()
     between = dask.config.get(SIZE)
     second.close()
     assert (between, dask.config.get(SIZE)) == ("2MiB", "128MiB")
-    assert "different values" in caplog.text
 
 
 def test_a_setting_that_cannot_be_sent_is_named(cluster: Client) -> None:

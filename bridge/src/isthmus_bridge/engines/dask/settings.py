@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 import pickle
 import threading
 from importlib import import_module
@@ -17,8 +16,8 @@ __all__ = ["call", "run_node"]
 
 _ABSENT: Final = object()
 _changing: Final = threading.RLock()
-#: For each setting in use: its value before, and those of the running nodes, which may end in any order.
-_in_use: Final[dict[tuple[Any, ...], tuple[Any, dict[object, bytes]]]] = {}
+#: For each setting in use: its value before, its pickle, and the running nodes, which may end in any order.
+_in_use: Final[dict[tuple[Any, ...], tuple[Any, bytes, set[object]]]] = {}
 
 
 def call(settings: bytes, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
@@ -57,25 +56,23 @@ def _applied(settings: bytes) -> Iterator[None]:
 def _setting(config: Any, path: tuple[Any, ...], value: bytes) -> Iterator[None]:
     own = object()
     with _changing:
-        found = _exchange(config, config.config, path, pickle.loads(value))
-        before, running = _in_use.setdefault(path, (found, {}))
-        running[own] = value
-        differs = len(set(running.values())) > 1
-    try:
-        if differs:
-            logging.getLogger("isthmus").warning(
-                "tasks that run at once in this process have different values for Dask's setting %s, and "
-                "all see the latest. Give such tasks workers with one thread",
-                ".".join(map(str, path)),
+        if path not in _in_use:
+            _in_use[path] = (_exchange(config, config.config, path, pickle.loads(value)), value, set())
+        before, shared, running = _in_use[path]
+        if shared != value and pickle.loads(shared) != pickle.loads(value):
+            raise RuntimeError(
+                "tasks that run at once in one process cannot have different values for Dask's setting "
+                f"{'.'.join(map(str, path))}. Give them one value, or workers with one thread"
             )
+        running.add(own)
+    try:
         yield
     finally:
         with _changing:
-            del running[own]
+            running.remove(own)
             if not running:
                 del _in_use[path]
-            latest = pickle.loads(next(reversed(running.values()))) if running else before
-            _exchange(config, config.config, path, latest)
+                _exchange(config, config.config, path, before)
 
 
 def _exchange(config: Any, section: dict[Any, Any], path: tuple[Any, ...], value: Any) -> Any:
