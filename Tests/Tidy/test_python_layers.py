@@ -24,7 +24,7 @@ LAYERS = {
     ],
     "isthmus_bridge": [
         *("base __init__", "runtime cancellation", "pickles", "values", "tasks otel", "executors"),
-        *("drivers", "backends", "engines", "packages", "bindings"),
+        *("drivers", "packages", "backends", "engines", "bindings"),
     ],
 }
 RANKS = {

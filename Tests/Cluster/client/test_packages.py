@@ -128,8 +128,9 @@ def test_it_applies_to_all_that_the_client_starts(standing, tmp_path):
         before = client.submit(os.getpid).result(SECONDS)
         client.restart_executors()
         assert value(client, f"{VERSION}, __import__('os').getpid() != {before}") == ("0.1", True)
-        with pytest.raises(ValueError, match=r"packages and working_dir work only on the workers of Isthmus"):
-            client.options(backend="dask")
+    refusal = pytest.raises(ValueError, match="working_dir works only on the workers of Isthmus")
+    with standing.client(working_dir=tmp_path) as client, refusal:
+        client.options(backend="dask")
 
 
 def test_cached_results_belong_to_their_packages(standing, tmp_path):

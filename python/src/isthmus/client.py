@@ -46,10 +46,10 @@ class TaskView(View):
 
     def __init__(self, client: Client, options: TaskOptions) -> None:
         # It would fail on the engine, and end the session there.
-        if options.has_engine and client._connection.shipment.needs_own_workers:
+        if options.has_engine and client._connection.shipment.has_working_dir:
             raise ValueError(
-                f"packages and working_dir work only on the workers of Isthmus: for backend="
-                f"{options.backend!r}, install the packages on the engine and use a client without them"
+                f"working_dir works only on the workers of Isthmus: for backend={options.backend!r}, use a "
+                "client without it"
             )
         super().__init__(client._connection, options)
         #: The client that this view belongs to.

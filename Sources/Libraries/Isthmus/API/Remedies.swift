@@ -11,7 +11,7 @@ enum Remedies {
         ("the path (PYTHONPATH, sys.path) before", "PYTHONPATH before"),
         (" Or send its functions and classes by value: cloudpickle.register_pickle_by_value(module)", ""),
         ("with py_modules, or name its wheel", "with `pythonModules:`, or name its wheel"),
-        ("packages and working_dir work only", "packages and workingDirectory work only"),
+        ("working_dir works only", "workingDirectory works only"),
         (#"submit it with backend="native""#, #"submit it with `placement: .init(backend: "native")`"#),
         (#"or say backend="native""#, #"or say `placement: .init(backend: "native")`"#),
         (#"one piece: use backend="native""#, #"one piece: use `placement: .init(backend: "native")`"#),

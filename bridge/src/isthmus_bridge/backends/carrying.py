@@ -27,9 +27,10 @@ _SENT = {
     "drivers": "limits run_folder written",
     "executors": "suitability",
     "backends": (
-        "base boot capture child hosting kept own_processes process_settings remote sessions shipped "
-        "variables"
+        "base boot capture child hosting kept own_processes process_settings remote requirements sessions "
+        "shipped variables"
     ),
+    "packages": "limits local plans",
     "engines": "",
     "engines/celery": "calls own_process",
     "engines/dask": "own_process p2p private_names settings shuffle whole_graphs writes",

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from isthmus_bridge.backends import requirements
 from isthmus_bridge.backends.process_settings import Changes, keeper
 from isthmus_bridge.pickles.namespaces import loading
 from isthmus_bridge.runtime import stale_imports
+from isthmus_bridge.runtime.shipping.sessions import tenants
 from isthmus_bridge.tasks.calls import Functions, load_arguments
 from isthmus_bridge.tasks.setup import Setups
 
@@ -117,3 +119,4 @@ class Sessions:
 
 
 sessions = Sessions()
+tenants.check_packages = requirements.check

@@ -68,6 +68,8 @@ class Tenants:
         self.when_forgotten: list[Callable[[int], object]] = []
         self.for_all_tasks: Callable[[Callable[[], object]], object] = lambda change: change()
         """Makes a change to the process that no task undoes."""
+        self.check_packages: Callable[[str], object] = lambda _: None
+        """In the process of an engine, raises unless that has what a request for packages asks for."""
         self.write = folders.write_for_worker
         """Writes the files, and returns where they are."""
         self.is_settled = False
@@ -177,7 +179,9 @@ def set_up(
     env = gpus.checked(env or {})
     has_packages = _format.startswith(WITH_PACKAGES)
     if "_isthmus" not in sys.modules:
-        _set_up_engine(has_working_dir or has_packages, env)
+        if has_packages:
+            tenants.check_packages(_format.removeprefix(WITH_PACKAGES))
+        _set_up_engine(has_working_dir, env)
         return
     if tenants.is_frozen:
         return
@@ -206,15 +210,15 @@ def set_up(
     client_program.checksums.update(checksums or {})
 
 
-def _set_up_engine(needs_worker: bool, env: dict[str, str]) -> None:
+def _set_up_engine(has_working_dir: bool, env: dict[str, str]) -> None:
     """The processes of an engine are not ours to replace, and run the calls of several sessions at once.
 
     Shipped modules are there already; see `backends.shipped`.
     """
-    if needs_worker:
+    if has_working_dir:
         raise RuntimeError(
-            "packages and working_dir work only on the workers of Isthmus, and this task runs "
-            'on an engine: submit it with backend="native", or install the packages there and name none'
+            "working_dir works only on the workers of Isthmus, and this task runs on an engine: submit it "
+            'with backend="native", or use a client without it'
         )
     # Only executors read it.
     env.pop(LEVEL_VARIABLE, None)

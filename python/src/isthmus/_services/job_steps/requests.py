@@ -70,8 +70,8 @@ def request_of(
     if options.cache:
         called, call = call_cached, ((function, task_options, args, kwargs), {})
         task_options = {"idempotent": options.idempotent, "backend": "native"}
-    elif options.has_engine and shipment.of_engine[engine].needs_own_workers:
-        raise ValueError("step() cannot bring packages or working_dir to the engine of the option backend")
+    elif options.has_engine and shipment.of_engine[engine].has_working_dir:
+        raise ValueError("step() cannot bring working_dir to the engine of the option backend")
     about, payloads = jobs.describe(
         engine, "step", called, task_options, call, with_code=False, bytes_max=sys.maxsize
     )

@@ -110,11 +110,6 @@ class Shipment:
         return self._has_folder or bool(self.packages)
 
     @property
-    def needs_own_workers(self) -> bool:
-        """An engine gets modules, but neither packages nor a working directory."""
-        return self.has_working_dir or bool(self.packages)
-
-    @property
     def code(self) -> Code:
         """The present files."""
         with self._lock:
