@@ -6,7 +6,7 @@ package func brokerServices() -> [any HostedService] {
     let jobs = Jobs()
     return [
         Queues(steps: jobs), Topics(), Locks(), Counters(name: "counters"), Counters(name: "events"),
-        Schedules(), Streams(), jobs,
+        Schedules(), Streams(), jobs, StoredCode(),
     ]
 }
 

@@ -22,6 +22,8 @@ package protocol HostedService: AnyObject {
     var spareBytes: Int { get }
     /// The jobs that it has not closed.
     var jobs: [Job] { get }
+    /// Those jobs, and the definitions from which it may make others. Their code is kept.
+    var functions: [Job] { get }
     /// When `decide` has something to do without further input.
     var wakeUp: Microseconds { get }
 
@@ -56,6 +58,7 @@ package protocol HostedService: AnyObject {
 extension HostedService {
     package var spareBytes: Int { 0 }
     package var jobs: [Job] { [] }
+    package var functions: [Job] { jobs }
     package var wakeUp: Microseconds { .max }
     package func stands(_ reply: NeutralValue, to verb: String) -> Bool { true }
     package func recallsTasks(_ verb: String) -> Bool { false }

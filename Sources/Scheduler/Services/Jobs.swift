@@ -81,7 +81,8 @@ package final class Job {
     package let options: [UInt8]
     /// The arguments, if they are the same for all tasks.
     package private(set) var arguments: EncodedValue?
-    /// The arguments of the setup with the files and the environment of the client that has defined it.
+    /// The arguments of the setup with the files and the environment of the client that has defined it,
+    /// or their name in `StoredCode`.
     package private(set) var code: EncodedValue?
     package private(set) var initializer: JobInitializer?
     /// How many of its tasks share an executor.
@@ -111,6 +112,7 @@ package final class Job {
         (python, cloudpickle) = (call.caller.python, call.caller.cloudpickle)
         options = try arguments.bytes("options") ?? [0, 0, 0, 0]
         (definition, self.arguments) = (values[0], values.dropFirst().first)
+        if let code { _ = try host.setup(of: code) }
         if let problem = host.problem(self) { throw ServiceFailure(.invalid, problem) }
         try host.checkRoom(for: bytes)
     }
@@ -252,6 +254,7 @@ extension Job {
         _ = try call.arguments()
         guard call.values.count == 1 else { throw ServiceFailure(.invalid, "the code is one payload") }
         guard isOfCaller(call) else { return nil }
+        _ = try host.setup(of: call.values[0])
         let job = copy(options: options, session: Self.session(definedBy: call).number)
         job.nextSequence = 1
         job.code = call.values[0]

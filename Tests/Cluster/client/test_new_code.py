@@ -129,18 +129,30 @@ def test_definitions_keep_the_shipped_code_of_the_client_that_defined_them_last(
     eventually(lambda: set(notes(cluster)) == {"order old!", "tick newer!"}, "each has its own version")
 
 
-def test_code_that_is_too_large_to_keep_is_refused(cluster, tmp_path):
-    cluster.scheduler()
-    (tmp_path / "weights").write_bytes(bytes(9 << 20))
-    client = cluster.client(working_dir=tmp_path)
-    for function in (abs, isthmus.swift("total")):
-        with pytest.raises(isthmus.LimitExceeded, match="with this client's files"):
-            client.queue("orders").serve(function)
-        with pytest.raises(isthmus.LimitExceeded, match="with this client's files"):
-            client.schedule("tick", 1, function, 1)
-        with pytest.raises(isthmus.LimitExceeded, match="with this client's files"):
-            client.enqueue(function, 1)
-    assert client.schedules() == []
+def test_large_files_are_stored_once_for_all_functions_and_outlast_a_restart(cluster, tmp_path):
+    state = cluster.directory / "state"
+    cluster.scheduler("--state", str(state))
+    (tmp_path / "model").mkdir()
+    (tmp_path / "model" / "weights").write_bytes(os.urandom(20 << 20))
+    for _ in range(2):
+        with cluster.client(working_dir=tmp_path / "model") as client:
+            client.queue("orders").serve(abs)
+            client.schedule("tick", 3600, len, "a")
+            job = client.enqueue(
+                lambda: isthmus.step("size", os.path.getsize, "weights").result(), delay=3600
+            )
+    assert 20 << 20 < sum(map(written, state.iterdir())) < 30 << 20
+    cluster.kill("scheduler")
+    cluster.scheduler("--state", str(state))
+    cluster.worker()
+    job = cluster.client().job(job.id)
+    job.run_now()
+    assert job.result(DEADLINE_SECONDS) == 20 << 20
+
+
+def written(path):
+    """A journal is filled with zeros ahead of its end."""
+    return len(path.read_bytes().replace(b"\0", b"")) if path.is_file() else 0
 
 
 @pytest.mark.parametrize("version", sorted(path.name for path in DEFINITIONS.iterdir()))

@@ -30,6 +30,8 @@ def main():
         temporary_cluster() as cluster,
         mock.patch.object(platform, "node", return_value="host"),
         mock.patch.dict(os.environ, LOGNAME="user"),
+        # The code is stored apart from its function, as large code is.
+        mock.patch("isthmus._services.limits.INLINE_CODE_BYTES_MAX", 0),
     ):
         (cluster.directory / "greeter.py").write_text(SOURCE)
         sys.path.append(str(cluster.directory))

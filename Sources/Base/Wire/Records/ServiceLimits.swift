@@ -4,6 +4,9 @@ extension Limits {
     /// The values of one call together, and so one message. They are part of a frame, which has to stay
     /// below `frameBytesAcceptedMax`.
     package static let serviceValueBytesMax = 8 << 20
+    /// Smaller code is part of each stored function that has it. Larger code is sent apart, in pieces.
+    package static let inlineCodeBytesMax = 1 << 20
+    package static let codePieceBytes = serviceValueBytesMax / 2
     /// The name of a queue, a lock or the like. Listings show it.
     package static let serviceNameBytesMax = 255
     /// A reply is closed at this size, so that other records of the link get their turn.

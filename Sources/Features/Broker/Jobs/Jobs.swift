@@ -50,6 +50,7 @@ final class Jobs: TaskFollower {
 
     var awaitedJobs: Set<String> { Set(waiting.keys.map(\.text)) }
     var bytes: Int { state.bytes }
+    var functions: [Job] { state.definitions.values.map(\.template) }
     var spareBytes: Int { room.spareBytes }
     var wakeUp: Microseconds { min(starter.wakeUp, room.wakeUp, scans.wakeUp) }
 

@@ -32,7 +32,7 @@ final class Shipment: Sendable {
         var sentBytes = 0
         /// The service and the name of each served queue and schedule that it has defined.
         var served: Set<[String]> = []
-        var enqueued: (restarts: Int, bytes: [UInt8], digest: [UInt8])?
+        var enqueued: (restarts: Int, code: EncodedValue, digest: [UInt8])?
     }
 
     let maxTasks: Int?
@@ -119,16 +119,16 @@ final class Shipment: Sendable {
 
     var code: ShippedCode { state.withLock { ShippedCode(restart: $0.restarts, files: $0.files) } }
 
-    /// An engine gets modules, but neither packages nor a working directory.
-    var needsOwnWorkers: Bool { packages != nil || sources.hasWorkingDirectory }
+    /// An engine gets modules, but no working directory.
+    var needsOwnWorkers: Bool { sources.hasWorkingDirectory }
 
-    var hasCode: Bool { needsOwnWorkers || state.withLock { !$0.files.isEmpty } }
+    var hasCode: Bool { packages != nil || needsOwnWorkers || state.withLock { !$0.files.isEmpty } }
 
     /// The arguments of the setup that gives a job the present code, with their digest.
     /// They are made once for each restart, because each `enqueue` asks for them.
-    func forJob(of session: ClientSession) throws(IsthmusError) -> (bytes: [UInt8], digest: [UInt8]) {
+    func forJob(of session: ClientSession) throws(IsthmusError) -> (code: EncodedValue, digest: [UInt8]) {
         let (restarts, known) = state.withLock { ($0.restarts, $0.enqueued) }
-        if let known, known.restarts == restarts { return (known.bytes, known.digest) }
+        if let known, known.restarts == restarts { return (known.code, known.digest) }
         var now = state.withLock { $0 }
         // Equal jobs of different clients have equal arguments, and share their executors.
         var version: [UInt8] = restarts == 0 ? [] : Array("\(now.session) \(restarts)".utf8)
@@ -140,8 +140,23 @@ final class Shipment: Sendable {
         now.program = blake2b128(version).prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
         let bytes = try wholeSetup(now).arguments.encoding.joined()
         let digest = blake2b128(bytes)
-        state.withLock { $0.enqueued = (restarts, bytes, digest) }
-        return (bytes, digest)
+        let code = Self.payload(of: bytes, named: digest.hexadecimal, in: session)
+        state.withLock { $0.enqueued = (restarts, code, digest) }
+        return (code, digest)
+    }
+
+    /// Large code is sent ahead, and the scheduler keeps it once for all functions that have its name.
+    private static func payload(of code: [UInt8], named name: String, in session: ClientSession)
+        -> EncodedValue
+    {
+        guard code.count > Limits.inlineCodeBytesMax else { return EncodedValue(.neutral, code) }
+        let endpoint = ServiceEndpoint(session, "code", name, isOfTasks: false)
+        for offset in stride(from: 0, to: code.count, by: Limits.codePieceBytes) {
+            let piece = EncodedValue(.neutral, Array(code[offset...].prefix(Limits.codePieceBytes)))
+            endpoint.change(
+                "put", ["offset": NeutralValue(offset), "size": NeutralValue(code.count)], [piece])
+        }
+        return EncodedValue(.raw, Array(name.utf8))
     }
 
     private func wholeSetup(_ now: State) throws(IsthmusError) -> TaskInitializer {
@@ -179,7 +194,7 @@ final class Shipment: Sendable {
         }
         for served in state.withLock({ $0.served }) {
             let endpoint = ServiceEndpoint(session, served[0], served[1], isOfTasks: false)
-            endpoint.change("update_code", [:], [EncodedValue(.neutral, try forJob(of: session).bytes)])
+            endpoint.change("update_code", [:], [try forJob(of: session).code])
         }
     }
 

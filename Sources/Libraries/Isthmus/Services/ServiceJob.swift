@@ -45,22 +45,22 @@ struct ServiceJob {
         }
         guard setupDigests.isEmpty || values.byteCount <= Limits.serviceValueBytesMax else {
             throw .limit(
-                "\(function) takes \(values.byteCount) bytes with this client's files and initializer, and "
-                    + "the cluster stores at most \(Limits.serviceValueBytesMax) for a function: ship fewer "
-                    + "files, or install them on the workers and use a client without them")
+                "\(function) takes \(values.byteCount) bytes with this client's initializer, and the "
+                    + "cluster stores at most \(Limits.serviceValueBytesMax) for a function: ship large data "
+                    + "as a file")
         }
     }
 
     private mutating func keepCode(of session: ClientSession, _ options: TaskOptions) throws(IsthmusError) {
-        let code = try session.shipment.forJob(of: session)
+        let (code, digest) = try session.shipment.forJob(of: session)
         guard !session.shipment.needsOwnWorkers || (options.placement.backend ?? "native") == "native" else {
             throw .invalidOptions(
-                "this client's packages and working directory cannot be brought to the engine of the option "
-                    + "backend: install the packages there, and use a client without them")
+                "this client's working directory cannot be brought to the engine of the option backend: use "
+                    + "a client without it")
         }
         arguments["code"] = .bool(true)
-        values.append(EncodedValue(.neutral, code.bytes))
-        setupDigests += code.digest
+        values.append(code)
+        setupDigests += digest
     }
 
     private mutating func keep(_ initializer: TaskInitializer) throws(IsthmusError) {

@@ -172,7 +172,10 @@ final class JobSessions: Part {
             $0.uint32(number)
             $0.raw(job.options)
         }
-        if known.last == 0, let code = job.code {
+        if known.last == 0, let reference = job.code {
+            guard let code = try? hosting.host.setup(of: reference) else {
+                throw WireError("the stored state lacks its code")
+            }
             // A restored session may have it under a former name, and a second definition would be refused.
             if client.defined.functions[CodeSetup.number] == nil {
                 try take(.defineFunction, from: client) {
@@ -180,9 +183,11 @@ final class JobSessions: Part {
                     $0.inlinePayload(.neutral, CodeSetup.definition)
                 }
             }
-            try take(.setup, from: client) {
+            let isLarge = code.bytes.count > Limits.inlineCodeBytesMax
+            try take(.setup, from: client, attaching: isLarge ? [code.bytes] : []) {
                 $0.uint32(CodeSetup.number)
                 $0.uint32(0)
+                if isLarge { return $0.payloadHeader(code.codec, .attached, count: 0) }
                 $0.inlinePayload(code.codec, code.bytes)
             }
         }

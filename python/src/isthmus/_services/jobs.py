@@ -29,7 +29,7 @@ from .._values.pickling.diagnosis import not_serializable, wrapped
 from .._values.pickling.packing import Packed, definition_by_name, neutral_arguments, pack
 from ..errors import LimitExceeded
 from ..options import CONCURRENCY_MAX, SwiftFunction, TaskOptions
-from . import limits
+from . import limits, stored_code
 from .call import Call
 from .handle import calls_in
 from .handle import packed as packed_arguments
@@ -133,10 +133,10 @@ def setups_of(engine: Engine, options: TaskOptions, taken: int) -> Setups:
     A Swift function needs the Python code too, for its steps and nested tasks.
     """
     shipped = shipment.of_engine[engine]
-    if shipped.needs_own_workers and options.has_engine:
+    if shipped.has_working_dir and options.has_engine:
         raise ValueError(
-            "a stored function cannot bring packages or working_dir to the engine of the option "
-            "backend: install the packages there, and use a client without them"
+            "a stored function cannot bring working_dir to the engine of the option backend: use a client "
+            "without it"
         )
     setups = NO_SETUPS
     if shipped.initializer is not None:
@@ -144,14 +144,13 @@ def setups_of(engine: Engine, options: TaskOptions, taken: int) -> Setups:
             _initializers[engine] = _initializer(engine, *shipped.initializer)
         setups = _initializers[engine]
     codec, code, digest = shipped.for_job(setups.digest)
-    payloads = ((codec, code), *setups.payloads)
+    payloads = (stored_code.payload_of(engine, codec, code, digest), *setups.payloads)
     setups = Setups({**setups.arguments, "code": True}, payloads, digest + setups.digest)
     size = taken + sum(len(data) for _, data in setups.payloads)
     if size > limits.MESSAGE_BYTES_MAX:
         raise LimitExceeded(
-            f"the function takes {size} bytes with this client's files and initializer, and the cluster "
-            f"stores at most {limits.MESSAGE_BYTES_MAX} for a function. Nothing was sent. Ship fewer files, "
-            "or install them on the workers and use a client without them",
+            f"the function takes {size} bytes with this client's initializer, and the cluster stores at "
+            f"most {limits.MESSAGE_BYTES_MAX} for a function. It was not sent. Ship large data as a file",
             size,
         )
     return setups

@@ -6,6 +6,9 @@ from typing import Final
 
 #: The scheduler has the same limit. Messages are kept in its memory and written to its store.
 MESSAGE_BYTES_MAX: Final = 8 << 20
+#: Smaller code is part of each stored function that has it. Larger code is sent apart, in pieces.
+INLINE_CODE_BYTES_MAX: Final = 1 << 20
+CODE_PIECE_BYTES: Final = MESSAGE_BYTES_MAX // 2
 #: The scheduler has the same limits for names, for the reason of a `nack`, and for delays and intervals.
 SERVICE_NAME_BYTES_MAX: Final = 255
 REASON_CHARACTERS_MAX: Final = 1_000
