@@ -1,6 +1,7 @@
 """The SwiftPM plugin on projects as people have them: their layout, their names and their enums."""
 
 import re
+import subprocess
 import sys
 import zipfile
 from pathlib import Path
@@ -104,3 +105,22 @@ def test_the_type_of_a_module_hides_no_type_of_isthmus_or_of_a_server():
     assert "Steps" in public
     assert {name for name in (*public, "Logger", "Service", "Router") if type_name(name) == name} == set()
     assert type_name("steps") == "StepsModule"
+
+
+@pytest.mark.parametrize(
+    ("members", "is_refused"), [("a other", False), ("a other b", False), ("a b other", True)]
+)
+def test_a_worker_refuses_an_enum_with_other_numbers(folder, tmp_path, monkeypatch, members, is_refused):
+    def install(names):
+        (tmp_path / "site").mkdir(exist_ok=True)
+        (tmp_path / "site/labels.py").write_text(f"import enum\nLabel = enum.IntEnum('Label', {names!r})")
+
+    install("a other")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path / "site"), prepend=":")
+    assert folder.build(shop="from labels import Label\ndef last() -> Label: return Label.other") == 0
+    install(members)
+    call = "import shop; from isthmus_bridge.values import hints; hints.bind(shop.last, (), {})"
+    done = subprocess.run(
+        [sys.executable, "-B", "-c", call], cwd=folder.copy, capture_output=True, check=False
+    )
+    assert (b"Swift was built with Label.other = 2" in done.stderr) == is_refused == bool(done.returncode)

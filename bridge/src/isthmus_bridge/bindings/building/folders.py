@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import ast
+import enum
 import importlib
 import inspect
+import json
 import pkgutil
 import re
 import shutil
@@ -22,7 +24,7 @@ from isthmus_bridge.bindings.to_swift import mappings, modules, spelling
 from isthmus_bridge.bindings.to_swift.reading import packages, sources
 from isthmus_bridge.bindings.to_swift.writing import files
 from isthmus_bridge.bindings.to_swift.writing.work import Problem, Work
-from isthmus_bridge.values.hints import records, signatures
+from isthmus_bridge.values.hints import built_enums, records, signatures
 from isthmus_bridge.values.hints.forms import ANY, FIXED, NONE, UNION, UNKNOWN, Hint
 
 #: The decorators of these libraries, such as `torch.no_grad`, use `functools.wraps`.
@@ -40,7 +42,7 @@ def build(folder: Path, file: Path, copy: Path | None = None) -> int:
         for path in contents:
             if path.suffix == ".py":
                 _check_syntax(path)
-        text, problems = _generate(folder)
+        text, problems, work = _generate(folder)
         if any(one.is_error and isinstance(one.holder, type) and _lacking(one.holder) for one in problems):
             libraries.install_and_restart(folder, file.parent)
         for line in dict.fromkeys(_diagnostic(one, folder) for one in problems):
@@ -50,6 +52,9 @@ def build(folder: Path, file: Path, copy: Path | None = None) -> int:
         output.write(file, text)
         if copy is not None:
             _copy(contents, folder, copy)
+            if numbers := _numbers(work.values):
+                file = copy / Path(work.folder).relative_to("python") / built_enums.FILE
+                file.write_text(json.dumps(numbers), encoding="utf-8")
     except _Refusal as refusal:
         print(f"{refusal.args[0]}: error: {refusal.args[1]}", file=sys.stderr)
         return 1
@@ -116,7 +121,7 @@ def _imported(folder: Path, paths: list[str], prefix: str = "") -> list[ModuleTy
     return found
 
 
-def _generate(folder: Path) -> tuple[str, list[Problem]]:
+def _generate(folder: Path) -> tuple[str, list[Problem], Work]:
     # A project may keep its packages in `src`, and only its tests and scripts beside that.
     beside = [one.name for one in pkgutil.iter_modules([str(folder)])]
     is_inside = (folder / "pyproject.toml").is_file() and (folder / "src").is_dir()
@@ -147,7 +152,16 @@ def _generate(folder: Path) -> tuple[str, list[Problem]]:
     text = "\n".join(texts.values())
     if not lacking:
         _check_enums(text)
-    return text, lacking or work.problems
+    return text, lacking or work.problems, work
+
+
+def _numbers(hints: list[Hint]) -> dict[str, dict[str, Any]]:
+    """The content of `built_enums.FILE`."""
+    return {
+        f"{hint.origin.__module__}:{hint.origin.__qualname__}": dict(mappings.choices(hint))
+        for hint in hints
+        if isinstance(hint.origin, enum.EnumMeta) and mappings.raw_type(hint) in {"Int", "Double"}
+    }
 
 
 def _check_enums(text: str) -> None:

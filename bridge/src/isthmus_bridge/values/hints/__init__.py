@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from inspect import Parameter
 from typing import Any, Final
 
+from isthmus_bridge.values.hints import built_enums
 from isthmus_bridge.values.hints.builders import builder_of
 from isthmus_bridge.values.hints.forms import UNPACKED, Hint, resolve
 from isthmus_bridge.values.hints.limits import CACHED_MAX
@@ -33,8 +34,15 @@ def bind(
 
     Arguments that the callable does not take are left for the call to refuse.
     """
-    if not args and not kwargs:
-        return args, kwargs
+    bound = _bound(function, args, kwargs) if args or kwargs else (args, kwargs)
+    # Resolving the hints may have imported an enum.
+    built_enums.check()
+    return bound
+
+
+def _bound(
+    function: Callable[..., Any], args: Sequence[Any], kwargs: dict[str, Any]
+) -> tuple[Sequence[Any], dict[str, Any]]:
     found, given, owner = target(function)
     if found is None:
         return args, kwargs

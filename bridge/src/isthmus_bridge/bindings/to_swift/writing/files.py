@@ -58,7 +58,9 @@ def generate(
     spaces = {root: "", **titles}
     added = work.declare(registry, name, spaces) if work else []
     parts += _types(registry)
-    added += work.finish(registry, name, spaces) if work else []
+    if work:
+        added += work.finish(registry, name, spaces)
+        work.values += registry.declared
     left_out += sorted(one.problem for one in sources.sources.values() if one.problem)
     notes = _summary(registry) + modules.section("Handles:", list(dict.fromkeys(registry.handles)))
     notes += modules.section("Left out:", left_out)

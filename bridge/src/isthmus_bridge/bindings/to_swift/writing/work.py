@@ -43,6 +43,8 @@ class Work:
         self.problems: list[Problem] = []
         self.classes: list[type] = []
         """Those whose instances are handles."""
+        self.values: list[Hint] = []
+        """The types that are declared as Swift values."""
 
     def declare(self, registry: Registry, root: str, titles: dict[Namespace, str]) -> list[list[str]]:
         """Comes before the types are declared, because it may use new ones."""
