@@ -4,10 +4,20 @@ import Isthmus
 enum TypedCalls {
     enum Adder {}
 
+    struct Line: Codable, Hashable, Sendable {
+        var product: String
+        var quantity: Int
+        var price: Double
+    }
+
     static let work = "benchmarks.swift_calls.work"
 
     static func add(a: Int, b: Int) -> TaskCall<Int> {
         PythonBinding("add", [.pass(a), .pass(b)]).call(in: work)
+    }
+
+    static func reverse(lines: [Line]) -> TaskCall<[Line]> {
+        PythonBinding("reverse", [.pass(lines)]).call(in: work)
     }
 
     static func contenders(_ client: Client, calls: Int) async throws -> [Contender] {

@@ -6,7 +6,9 @@ import Foundation
 import Isthmus
 
 struct Plan: Decodable {
-    enum Measurement: String, Decodable { case single, many, array, handle, typed, memory, echo }
+    enum Measurement: String, Decodable {
+        case single, many, array, handle, typed, record, records, table, memory, echo
+    }
 
     let measurement: Measurement
     let python: String
@@ -44,6 +46,7 @@ struct Benchmark {
         case .array: try await compare(array(), rounds: plan.rounds)
         case .handle: try await compare(handle(), rounds: plan.rounds)
         case .typed: try await compare(TypedCalls.contenders(client, calls: plan.size), rounds: plan.rounds)
+        case .record, .records, .table: try await compare(records(), rounds: plan.rounds)
         case .memory: try await memory()
         case .echo: try await echo()
         }
@@ -94,6 +97,19 @@ struct Benchmark {
             try check(try await task.value.elements(as: Double.self) == doubled)
         }
         return try [ours] + peers("/double", numbers, doubled, count: 1)
+    }
+
+    private func records() throws -> [Contender] {
+        let lines = (0..<plan.size).map {
+            TypedCalls.Line(product: "product \($0)", quantity: $0 % 100, price: Double($0) / 8)
+        }
+        let reversed = Array(lines.reversed())
+        let ours = Contender(name: "isthmus", calls: max(1, 500 / plan.size)) { calls in
+            for _ in 0..<calls {
+                try check(try await client.submit(TypedCalls.reverse(lines: lines)).value == reversed)
+            }
+        }
+        return try [ours] + peers("/reverse", lines, reversed, count: ours.calls)
     }
 
     /// The median seconds, after a round that warms up. The answer is checked outside of that time.

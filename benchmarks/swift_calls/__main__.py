@@ -24,6 +24,9 @@ PLANS = {
     "array": (1_250_000, 3),
     "handle": (500, 11),
     "typed": (100, 101),
+    "record": (1, 11),
+    "records": (1_000, 11),
+    "table": (100_000, 5),
     "memory": (1_000_000, 1),
 }
 
@@ -60,6 +63,9 @@ def rows(measurement: str, size: int, figures: dict[str, float]) -> Iterator[Row
         what, unit, factor = {
             "single": ("one call at a time", "µs", 1e6),
             "many": ("many calls at once", "µs", 1e6),
+            "record": ("a typed call with 1 record", "µs", 1e6),
+            "records": (f"a typed call with {size:,} records", "ms", 1e3),
+            "table": (f"a typed call with {size:,} records", "ms", 1e3),
             "array": (f"an array of {size * 8 / 1e6:g} MB, there and back", "ms", 1e3),
         }[measurement]
         ours = figures["isthmus"] * factor

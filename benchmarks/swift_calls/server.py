@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 import sys
 
+import msgspec
 import numpy as np
 import orjson
 import uvicorn
@@ -15,6 +16,7 @@ from . import work
 
 #: A connection must outlast the turns of the others.
 KEEP_ALIVE_SECONDS = 600
+LINES = msgspec.json.Decoder(list[work.Line])
 
 
 class Pair(BaseModel):
@@ -32,10 +34,16 @@ async def double(request: Request) -> Response:
     return Response(orjson.dumps(doubled, option=orjson.OPT_SERIALIZE_NUMPY), media_type="application/json")
 
 
+async def reverse(request: Request) -> Response:
+    lines = work.reverse(LINES.decode(await request.body()))
+    return Response(msgspec.json.encode(lines), media_type="application/json")
+
+
 def main() -> None:
     app = FastAPI(openapi_url=None)
     app.post("/add")(add)
     app.post("/double")(double)
+    app.post("/reverse")(reverse)
     config = uvicorn.Config(
         app,
         loop="uvloop",

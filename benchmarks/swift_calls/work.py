@@ -2,7 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
+
+
+@dataclass
+class Line:
+    product: str
+    quantity: int
+    price: float
+
+
+def reverse(lines: list[Line]) -> list[Line]:
+    return lines[::-1]
 
 
 def add(a: int, b: int) -> int:

@@ -286,6 +286,10 @@ class _Packer:
 
     def sequence(self, value: list[Any] | tuple[Any, ...], depth: int) -> None:
         below = self.descend(depth)
+        if NATIVE and len(value) >= SHORT_LIST and hasattr(type(value[0]), "__dataclass_fields__"):
+            rows = _module("origins").fields_without_origins(value)
+            if rows is not None and self.natively(rows, depth):
+                return
         self.header(len(value), (0x90, 16), 0, 0xDC, 0xDD)
         begin = len(self.out)
         try:

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import functools
 import io
+import itertools
 import operator
 import pickle
 import sys
+from collections.abc import Sequence
 from datetime import date, datetime, time, timezone
 from typing import Any, Final, NamedTuple
 
@@ -18,6 +20,7 @@ from isthmus_bridge.values.exactness import is_exact
 from isthmus_bridge.values.hints import leaves, records
 from isthmus_bridge.values.hints.forms import NONE, UNION, Hint
 from isthmus_bridge.values.hints.limits import CACHED_MAX
+from isthmus_bridge.values.neutral_objects import field_names
 from isthmus_bridge.values.neutral_tags import NAIVE, UNKNOWN, Pickled
 
 #: Swift has an exact type for each of these.
@@ -46,6 +49,22 @@ def origin_of(value: Any) -> Pickled | str | None:
         return Pickled(_dumps(value))
     except Exception as error:
         return f"{type(value).__name__}{_culprit(value)} cannot be pickled ({error})"
+
+
+def fields_without_origins(values: Sequence[Any]) -> list[dict[str, Any]] | None:
+    """The fields of each value, if all are instances of one dataclass and none needs an origin."""
+    kind: Any = type(values[0])
+    exact = _layout(kind).exact_fields
+    names = field_names(kind) if exact and not hasattr(kind, "__isthmus_neutral__") else None
+    if not exact or not names or set(map(type, values)) != {kind}:
+        return None
+    if kind.__dictoffset__ and not exact.issuperset(itertools.chain.from_iterable(map(vars, values))):
+        return None
+    try:
+        columns = [list(map(operator.attrgetter(name), values)) for name in names]
+    except AttributeError:
+        return None
+    return list(map(dict, map(zip, itertools.repeat(names), zip(*columns, strict=True))))
 
 
 def stand_in(value: Any, *, is_in_record: bool) -> Any:

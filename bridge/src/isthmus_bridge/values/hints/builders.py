@@ -24,6 +24,7 @@ from isthmus_bridge.values.hints.forms import (
 from isthmus_bridge.values.hints.limits import CACHED_MAX
 from isthmus_bridge.values.hints.misfits import PLAIN, Ambiguous, Builder, Misfit, expected, unchanged
 from isthmus_bridge.values.hints.record_builder import RecordBuilder
+from isthmus_bridge.values.neutral_reader import SHORT_LIST
 from isthmus_bridge.values.neutral_tags import Returned
 
 #: What is made of a list for each origin.
@@ -96,6 +97,8 @@ def _alike(hint: Hint, build: Builder, values: Any, strict: bool, keys: Any = No
     # A million numbers are checked without a call for each.
     if build is unchanged or (not hint.args and set(map(type, values)) <= {hint.origin}):
         return values
+    if isinstance(build, RecordBuilder) and len(values) >= SHORT_LIST and build.takes_as_they_are(values):
+        build = build.construct
     return _each(itertools.repeat(build), values, strict, keys)
 
 

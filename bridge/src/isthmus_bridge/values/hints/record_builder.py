@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable
-from typing import Any
+import itertools
+from collections.abc import Callable, Collection
+from typing import Any, Final
 
 from isthmus_bridge.values.hints import leaves, records, returned
 from isthmus_bridge.values.hints.forms import FIELDS, LITERAL, Hint
 from isthmus_bridge.values.hints.misfits import PLAIN, Builder, Misfit, left_alone, listed
 from isthmus_bridge.values.hints.records import REQUIRED, Field
 from isthmus_bridge.values.neutral_tags import Returned
+
+_SCALARS: Final = (bool, int, float, str, bytes)
 
 
 class RecordBuilder:
@@ -54,7 +57,7 @@ class RecordBuilder:
                 return value.record
             value = dict(value)
         if self.is_root and type(value) is not object:
-            return self._construct({"root": _field(*self.fields["root"], value)})
+            return self.construct({"root": _field(*self.fields["root"], value)})
         if type(value) in (list, tuple) and records.is_named_tuple(self.kind):
             if len(value) > len(self.fields):
                 raise Misfit(f"{self.hint} has {len(self.fields)} fields, not {len(value)}")
@@ -71,7 +74,7 @@ class RecordBuilder:
         if self.is_dict:
             is_same = given.keys() == value.keys() and all(value[name] is one for name, one in given.items())
             return value if is_same else given
-        return given if self.leaves_validation else self._construct(given)
+        return given if self.leaves_validation else self.construct(given)
 
     def built(
         self, values: dict[str, Any], fields: dict[str, tuple[Field, Builder]] | None = None
@@ -104,12 +107,33 @@ class RecordBuilder:
                     raise Misfit(f"{self.hint} has no field {key!r}; it has {listed(self.fields)}")
         return given
 
-    def _construct(self, given: dict[str, Any]) -> Any:
+    def takes_as_they_are(self, values: Collection[Any]) -> bool:
+        """Whether each value has exactly the fields, as scalars of their types."""
+        if self.is_dict or self.is_root or self.leaves_validation or set(map(type, values)) != {dict}:
+            return False
+        if set(map(len, values)) != {len(self.fields)}:
+            return False
+        for name, (field, _) in self.fields.items():
+            hint = field.hint.without_none() if field.hint.is_optional else field.hint
+            kinds = {hint.origin, type(None)} if field.hint.is_optional else {hint.origin}
+            column = map(dict.get, values, itertools.repeat(name), itertools.repeat(...))
+            if hint.origin not in _SCALARS or not kinds.issuperset(map(type, column)):
+                return False
+        return True
+
+    @functools.cached_property
+    def _has_own_keywords(self) -> bool:
+        return any(field.keyword != name for name, (field, _) in self.fields.items())
+
+    def construct(self, given: dict[str, Any], _strict: bool = True) -> Any:
+        """The `Builder` for fields that are built already."""
         try:
             if self.is_root:
                 return self.kind(given["root"])
             if self.takes_names and not self.kind.__pydantic_custom_init__:
                 return self.kind.model_validate(given, by_name=True, by_alias=False)
+            if not self._has_own_keywords:
+                return self.kind(**given)
             keywords = {name: self.fields[name][0].keyword if name in self.fields else name for name in given}
             made = self.kind(**{keyword: given[name] for name, keyword in keywords.items() if keyword})
             for name, keyword in keywords.items():
