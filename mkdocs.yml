@@ -39,7 +39,7 @@ markdown_extensions:
   - pymdownx.superfences
   - pymdownx.tabbed: {alternate_style: true}
 
-hooks: [dev/site_hooks.py, dev/site_tabs.py, dev/site_diagrams.py, dev/site_swift.py]
+hooks: [dev/site_hooks.py, dev/site_tabs.py, dev/site_diagrams.py]
 plugins:
   # Punctuation divides words too, so that `actor_pool` finds `Client.actor_pool`.
   - search: {separator: '[\s\-.,:=()\[\]"/]+'}

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
-from dev import site_diagrams, site_swift, site_tabs
+from dev import site_diagrams, site_tabs, swift_reference
 
 PAGES = [page.read_text() for page in sorted((Path(__file__).resolve().parents[2] / "docs").rglob("*.md"))]
 TABS = "<!-- tabs: begin -->\n\nIn Python:\n\none\n\nIn Swift:\n\ntwo\n\n<!-- tabs: end -->\n"
@@ -77,7 +77,7 @@ public protocol Till {
 
 
 def test_the_swift_reference_has_public_signatures_and_their_comments() -> None:
-    page = site_swift.reference([SWIFT])
+    page = swift_reference.reference([SWIFT])
     assert re.findall(r"(?m)^### (.*)", page) == ["`Shop`", "`Shop.Size`", "`Till`"]
     assert re.findall(r"(?s)```swift\n(.*?)\n```", page) == [
         "struct Shop<Item>: Sendable",
@@ -94,13 +94,13 @@ def test_the_swift_reference_has_public_signatures_and_their_comments() -> None:
 
 
 def test_the_manual_lists_the_swift_api_of_each_library() -> None:
-    (page,) = [page for page in PAGES if page.startswith("# Swift API\n")]
-    filled = site_swift.on_page_markdown(page)
+    page = swift_reference.PAGE.read_text()
     for name in ("Client.submit", "IsthmusService.started", "IsthmusError.timedOut", "TaskOptions.init"):
-        assert f"#### `{name}`" in filled
-    assert "<!-- Swift module" not in filled
+        assert f"#### `{name}`" in page
+    is_current = swift_reference.filled(page) == page
+    assert is_current, "docs/api/swift.md is outdated: run dev/swift_reference.py"
 
 
 def test_an_unknown_swift_module_is_refused() -> None:
     with pytest.raises(ValueError, match="no Swift files"):
-        site_swift.on_page_markdown("<!-- Swift module: Missing -->")
+        swift_reference.filled("<!-- Swift module: Missing --><!-- end -->")

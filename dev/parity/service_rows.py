@@ -76,7 +76,7 @@ SERVICE_ROWS: dict[str, list[Row]] = {
         Row(
             "a job with a delay, a time, a key, a rate or a limit",
             "Client.enqueue*; Rate*; Limit; Limit.*",
-            "Client.enqueue*; JobOptions*; ClusterJob.Rate*; ClusterJob.Limit*",
+            "Client.enqueue*; JobOptions*",
         ),
         Row("snoozing a job", "Snooze*", "Snooze*"),
         Row(

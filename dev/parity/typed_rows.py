@@ -9,7 +9,7 @@ TYPED_ROWS: dict[str, list[Row]] = {
         Row(
             "a call with its arguments and type",
             "",
-            "TaskCall*; StreamCall; SwiftFunction*; ClientProvider*; Client.client; TypedJob*",
+            "TaskCall*; StreamCall; SwiftFunction*; ClientProvider*; Client.client; EachMessage*",
             _DIRECT,
         ),
         Row(

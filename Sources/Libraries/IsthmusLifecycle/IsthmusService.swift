@@ -24,22 +24,20 @@ public final class IsthmusService: Service, ClientProvider {
     private let opened = Promise<Client>()
     let pools = ServicePools()
 
-    /// Starts nothing; `run` or `started` does.
-    ///
-    /// - Parameters:
-    ///   - source: the cluster to start or to connect to.
-    ///   - logger: gets the client's warnings, each cause of a failed call, the log of an embedded cluster,
-    ///     and the records of Python's `logging`.
+    /// For a client that your own code makes.
     public init(_ source: Source, logger: Logger = Logger(label: "isthmus")) {
         (self.source, self.logger) = (source, logger)
     }
 
-    /// The client, which stays the same through restarts. Waits until `run` or `started` has made it.
+    /// The client, which stays the same through restarts. Waits until `run` or `started` has made it. In a
+    /// Swift function, it is the client of that task.
     ///
     /// - Throws: the error with which the start has failed, or `CancellationError`.
     public var client: Client {
         get async throws {
             if let result = opened.result { return try result.get() }
+            // A Swift function runs in another process, where the service never starts.
+            if !hasBegun, let context = TaskContext.current { return try await context.client }
             if !hasBegun {
                 await opened.wait(within: Self.unstartedWarningDelay)
                 if !hasBegun, !Task.isCancelled {
@@ -123,7 +121,7 @@ public final class IsthmusService: Service, ClientProvider {
         }
     }
 
-    private var hasBegun: Bool { opening.withLock { $0 != nil } }
+    var hasBegun: Bool { opening.withLock { $0 != nil } }
 
     private func open() async {
         do {

@@ -26,6 +26,11 @@ public final class SessionValue<Value: Sendable>: Sendable {
     /// and the next caller tries again.
     public var value: Value {
         get async throws {
+            guard TaskContext.current == nil || service.hasBegun else {
+                throw IsthmusError.invalidOptions(
+                    "the pools and perSession values of a server are in its process, and a Swift function "
+                        + "runs in another: submit a function, or make a pool with the client of the task")
+            }
             let client = try await service.client
             return try await promise(for: client).value
         }

@@ -2,82 +2,44 @@ public import Isthmus
 public import Logging
 
 extension IsthmusService {
-    /// Where the client of a service comes from.
+    /// Makes the client of a service, for a program that does not describe it by a `Client.Configuration`.
     public struct Source: Sendable {
         let open: @Sendable (Logger) async throws -> Client
 
-        /// For a client that your own code makes. Give it the logger, and `renewSession` to outlive restarts.
+        /// Give the client the logger, and `renewSession` to outlive restarts.
         public init(_ open: @escaping @Sendable (Logger) async throws -> Client) { self.open = open }
+    }
 
-        /// Unless the configuration says otherwise, the client has the service's logger, outlives restarts
-        /// of its cluster, and prints no output of tasks.
-        ///
-        /// With an embedded cluster, the service has started when the packages are installed, the modules
-        /// have arrived and the initializer has run. So a mistake in them stops the server, instead of
-        /// failing its requests.
-        public init(configuration: Client.Configuration) {
-            self.init { logger in
-                var configuration = configuration
-                configuration.logger = configuration.logger ?? logger
-                configuration.renewSession = configuration.renewSession ?? true
-                configuration.isOfService = true
-                let client = try await Client(configuration: configuration)
-                guard configuration.address == nil, configuration.cluster.slots != 0 else { return client }
-                do {
-                    let first = client.options(TaskOptions(name: "the start of IsthmusService"))
-                    _ = try await first.submit(.python("builtins:int"), as: Int.self).value
-                } catch {
-                    await client.close()
-                    throw error
-                }
-                return client
-            }
-        }
+    /// Starts nothing; `run` or `started` does.
+    ///
+    /// With an embedded cluster, the service has started when the packages are installed, the modules have
+    /// arrived and the initializer has run. So a mistake in them stops the server, instead of failing its
+    /// requests.
+    ///
+    /// - Parameters:
+    ///   - configuration: the cluster to start or to connect to. Unless it says otherwise, the client has the
+    ///     service's logger and outlives restarts of its cluster.
+    ///   - logger: gets the client's warnings, each cause of a failed call, the log of an embedded cluster,
+    ///     and the records of Python's `logging`.
+    public convenience init(_ configuration: Client.Configuration, logger: Logger = Logger(label: "isthmus"))
+    {
+        self.init(Source { try await Self.open(configuration, logger: $0) }, logger: logger)
+    }
 
-        /// A cluster on this machine, which is started again if its process ends. The arguments are
-        /// properties of `Client.Configuration`; see ``init(configuration:)``.
-        public static func embedded(
-            project: String? = nil, packages: [String] = [], pythonModules: [String] = [],
-            python: String? = nil, slots: Int? = nil, swiftExecutable: String? = nil, backends: [String] = [],
-            environment: [String: String] = [:], initializer: TaskInitializer? = nil, state: String? = nil
-        ) -> Source {
-            Source(
-                configuration: .embedded(slots: slots, state: state) {
-                    ($0.project, $0.packages, $0.pythonModules) = (project, packages, pythonModules)
-                    ($0.environment, $0.initializer) = (environment, initializer)
-                    ($0.cluster.python, $0.cluster.swiftExecutable) = (python, swiftExecutable)
-                    $0.cluster.backends = backends
-                })
+    private static func open(_ given: Client.Configuration, logger: Logger) async throws -> Client {
+        var configuration = given
+        configuration.logger = given.logger ?? logger
+        configuration.renewSession = given.renewSession ?? true
+        configuration.isOfService = true
+        let client = try await Client(configuration: configuration)
+        guard configuration.address == nil, configuration.cluster.slots != 0 else { return client }
+        do {
+            let first = client.options(TaskOptions(name: "the start of IsthmusService"))
+            _ = try await first.submit(.python("builtins:int"), as: Int.self).value
+        } catch {
+            await client.close()
+            throw error
         }
-
-        /// A cluster on this machine with the modules and packages of a folder, as in `.embedded(Shop.self)`.
-        /// `configure` makes further settings; see ``init(configuration:)``.
-        public static func embedded(
-            _ project: any PythonProject.Type, slots: Int? = nil, state: String? = nil,
-            _ configure: (inout Client.Configuration) -> Void = { _ in }
-        ) -> Source {
-            Source(configuration: .embedded(project, slots: slots, state: state, configure))
-        }
-
-        /// A cluster that runs elsewhere, which gets the modules and packages of a folder.
-        public static func connect(
-            _ address: String, keys: String? = nil, _ project: any PythonProject.Type,
-            _ configure: (inout Client.Configuration) -> Void = { _ in }
-        ) -> Source {
-            Source(configuration: .connect(address, keys: keys, project, configure))
-        }
-
-        /// A cluster that runs elsewhere. The arguments are those of `Client(connecting:)`.
-        public static func connect(
-            _ address: String, keys: String? = nil, project: String? = nil, packages: [String] = [],
-            pythonModules: [String] = [], environment: [String: String] = [:],
-            initializer: TaskInitializer? = nil
-        ) -> Source {
-            Source(
-                configuration: .connect(address, keys: keys) {
-                    ($0.project, $0.packages, $0.pythonModules) = (project, packages, pythonModules)
-                    ($0.environment, $0.initializer) = (environment, initializer)
-                })
-        }
+        return client
     }
 }

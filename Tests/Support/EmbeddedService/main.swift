@@ -17,24 +17,25 @@ registry.register("evaluate") { (code: String) async throws -> String in
 await registry.serveIfExecutor()
 
 let settings = ProcessInfo.processInfo.environment
-let source: IsthmusService.Source =
+let configuration: Client.Configuration =
     if let address = settings["ADDRESS"] {
         .connect(address)
-    } else if settings["DASHBOARD"] != nil {
-        .init { try await Client.makeEmbedded(dashboard: true, logger: $0) }
     } else if let grace = settings["GRACE"].flatMap(Int.init) {
-        .init(
-            configuration: .embedded(slots: 2, state: settings["STATE"]) {
-                $0.cluster.swiftExecutable = Client.thisExecutable
-                $0.cluster.shutdownGrace = .seconds(grace)
-            })
+        .embedded(slots: 2, swiftExecutable: Client.thisExecutable, state: settings["STATE"]) {
+            $0.cluster.shutdownGrace = .seconds(grace)
+        }
     } else {
         .embedded(
             project: settings["PROJECT"], slots: 2, swiftExecutable: Client.thisExecutable,
             backends: settings["BACKEND"].map { [$0] } ?? [], state: settings["STATE"])
     }
 let logger = Logger(label: "server")
-let python = IsthmusService(source, logger: logger)
+let python =
+    if settings["DASHBOARD"] != nil {
+        IsthmusService(.init { try await Client.makeEmbedded(dashboard: true, logger: $0) }, logger: logger)
+    } else {
+        IsthmusService(configuration, logger: logger)
+    }
 let counter = python.perSession { client in
     let start: Int = try await client.submit(.python("builtins:eval"), settings["START"] ?? "0").value
     let actor = try await client.actor(.python("itertools:count"), start)

@@ -73,7 +73,7 @@ final class Round: Sendable {
     private func serve(_ configuration: Client.Configuration) async throws {
         var configuration = configuration
         if configuration.address == nil { configuration.cluster.state = ":memory:" }
-        let service = IsthmusService(.init(configuration: configuration))
+        let service = IsthmusService(configuration)
         let running = Task { try await service.run() }
         let shared = service.perSession { [kind = kinds[0]] in try await kind.make($0, 1_000_000) }
         try await shared.value.use(1_000_001)

@@ -69,6 +69,7 @@ func registerSteps(in registry: inout TaskRegistry) {
         }
         return values
     }
+    registerTypedSteps(in: &registry)
     registry.register("stepJob") { (story: String, path: String) async throws -> String in
         let run = try append("job", to: path)
         if let value = try await waitingJob(story, path) { return value }

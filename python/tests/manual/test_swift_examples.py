@@ -23,6 +23,8 @@ pytestmark = pytest.mark.xdist_group("swift-examples")
 
 CONTEXT = Path(__file__).with_name("swift_context")
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md")), *sorted(ROOT.glob("Sources/**/*.docc/*.md"))]
+# Its blocks are declarations without bodies.
+PAGES.remove(ROOT / "docs/api/swift.md")
 SERVER_GUIDE = ROOT / "docs/guides/swift-service.md"
 PLUGIN_COMMAND = ROOT / "bridge/src/isthmus_bridge/bindings/building/command.py"
 IMPORT = re.compile(r"^import (\w+)", re.MULTILINE)

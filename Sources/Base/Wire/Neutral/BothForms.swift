@@ -1,7 +1,7 @@
-import TaskModel
+package import TaskModel
 
 // A Python value that the neutral form would change travels in both forms (docs/internals/values.md). Swift
-// reads the neutral one, and never passes on the pickle.
+// reads the neutral one.
 
 extension NeutralValue {
     /// An extension of the type 7, which fills the header.
@@ -27,6 +27,27 @@ extension NeutralValue {
         self = try NeutralValue(
             viewing: buffer.largeView(range) ?? .array(buffer.withBytes { $0.copied(range) }))
         if header[4] == 0 { throw NeutralError(string ?? "it has no neutral form") }
+    }
+
+    /// What Python reads as the very result that it has written; nil if its neutral form is that already.
+    package init?(pythonResult buffer: NeutralBuffer, _ codec: Codec) {
+        var pickle = buffer
+        if codec != .pickle {
+            guard codec == .neutral, buffer.count >= Self.resultHeaderBytes,
+                buffer.withBytes({ $0.copied(0..<3) }) == Self.resultMarker
+            else { return nil }
+            // `load_result(memoryview(bytes))`: two GLOBAL, BINBYTES8, and twice TUPLE1 and REDUCE.
+            var writer = ByteWriter(capacity: buffer.count + 128)
+            writer.text("cisthmus_bridge.values.both_forms\nload_result\ncbuiltins\nmemoryview\n")
+            writer.uint8(0x8e)
+            writer.uint64(UInt64(buffer.count))
+            writer.raw(buffer.array)
+            writer.raw([0x85, UInt8(ascii: "R"), 0x85, UInt8(ascii: "R"), UInt8(ascii: ".")])
+            pickle = .array(writer.take())
+        }
+        self = NeutralValue.null.labelled([
+            NeutralPair(.string("root"), .origin(pickle)), NeutralPair(.string("changed"), .array([])),
+        ])
     }
 
     /// The neutral bytes at the start of a pickled message or entry of a cache. Throws if there are none.

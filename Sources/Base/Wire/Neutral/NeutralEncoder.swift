@@ -19,7 +19,7 @@ package final class NeutralDependencies {
     let isForHints: Bool
     /// Whether the value is only hashed for the fingerprint of a step. Then the elements of each `Set` are
     /// written in an order that is the same in all processes.
-    let isForFingerprint: Bool
+    package let isForFingerprint: Bool
 
     /// Stored fingerprints of calls without hints cover the forms of `Codable`, which leaves out a field that
     /// is nil, and writes a range as the list of its bounds.

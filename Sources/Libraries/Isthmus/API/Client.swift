@@ -125,7 +125,7 @@ public final class Client: Sendable {
     nonisolated(nonsending) func put<Value: Codable & Sendable>(
         _ value: Value, options: TaskOptions
     ) async throws -> RemoteTask<Value> {
-        let identity = TaskFunction.python("isthmus_bridge.tasks.calls:put")
+        let identity = TaskFunction.putting
         guard let encoding = try CallEncoder(identity).value(value), options.result == .neutral else {
             return try await submit(identity, value, options: options)
         }
@@ -160,10 +160,16 @@ public final class Client: Sendable {
         _ function: TaskFunction, over inputs: repeat each Inputs, as type: Value.Type = Value.self,
         chunkSize: Int? = nil, bufferSize: Int? = nil, options: TaskOptions = TaskOptions()
     ) -> RemoteValues<Value> where repeat (each Inputs).Element: Encodable {
+        map(function, MapRows(repeat each inputs), chunkSize: chunkSize, bufferSize: bufferSize, options)
+    }
+
+    func map<Value>(
+        _ function: TaskFunction, _ rows: MapRows, chunkSize: Int?, bufferSize: Int?, _ options: TaskOptions
+    ) -> RemoteValues<Value> {
         // Executors count tasks, so with `maxTasksPerChild` each call is one.
         let chunkSize = chunkSize ?? (settings.shipment.maxTasks == nil ? nil : 1)
         return RemoteValues(
-            lease: lease, function: function, rows: MapRows(repeat each inputs), chunkSize: chunkSize,
+            lease: lease, function: function, rows: rows, chunkSize: chunkSize,
             bufferSize: bufferSize, options: options)
     }
 

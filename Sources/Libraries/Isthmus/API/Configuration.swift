@@ -5,7 +5,7 @@ extension Client {
     ///
     ///     let configuration = Client.Configuration.embedded(slots: 2) { $0.packages = ["humanize"] }
     ///
-    /// Pass it to `withClient`, `Client(configuration:)` or `IsthmusService.Source`, which check it.
+    /// Pass it to `withClient`, `Client(configuration:)` or `IsthmusService`, which check it.
     public struct Configuration: Sendable {
         /// The cluster that a client without an `address` starts on this machine.
         public struct Cluster: Sendable, Hashable {
@@ -111,21 +111,40 @@ extension Client {
         /// started again, which excludes a `dashboard`. nil: only in an `IsthmusService`.
         public var renewSession: Bool?
 
-        /// A cluster on this machine that lives as long as the client. `configure` makes further settings.
+        /// A cluster on this machine that lives as long as the client.
+        ///
+        /// - Parameters:
+        ///   - folder: a generated module, such as `Shop.self`, whose modules and packages the workers get.
+        ///   - configure: makes further settings. The other arguments set the properties of their names.
         public static func embedded(
-            slots: Int? = nil, state: String? = nil, _ configure: (inout Configuration) -> Void = { _ in }
+            _ folder: (any PythonProject.Type)? = nil, project: String? = nil, packages: [String] = [],
+            pythonModules: [String] = [], python: String? = nil, slots: Int? = nil,
+            swiftExecutable: String? = nil, backends: [String] = [], environment: [String: String] = [:],
+            initializer: TaskInitializer? = nil, state: String? = nil,
+            _ configure: (inout Configuration) -> Void = { _ in }
         ) -> Configuration {
-            var configuration = Configuration(cluster: Cluster(slots: slots, state: state))
+            var configuration = Configuration(
+                cluster: Cluster(
+                    slots: slots, python: python, swiftExecutable: swiftExecutable, backends: backends,
+                    state: state),
+                initializer: initializer, pythonModules: pythonModules, environment: environment,
+                packages: packages, project: project)
+            if let folder { configuration.add(folder: folder.pythonFolder) }
             configure(&configuration)
             return configuration
         }
 
-        /// A cluster that is running. `configure` makes further settings.
+        /// A cluster that is running. The other arguments are those of `embedded`.
         public static func connect(
-            _ address: String, keys: String? = nil,
+            _ address: String, keys: String? = nil, _ folder: (any PythonProject.Type)? = nil,
+            project: String? = nil, packages: [String] = [], pythonModules: [String] = [],
+            environment: [String: String] = [:], initializer: TaskInitializer? = nil,
             _ configure: (inout Configuration) -> Void = { _ in }
         ) -> Configuration {
-            var configuration = Configuration(address: address, keys: keys)
+            var configuration = Configuration(
+                address: address, keys: keys, initializer: initializer, pythonModules: pythonModules,
+                environment: environment, packages: packages, project: project)
+            if let folder { configuration.add(folder: folder.pythonFolder) }
             configure(&configuration)
             return configuration
         }

@@ -6,7 +6,7 @@ import Wire
 public enum IsthmusError: Error, Sendable, Hashable {
     /// The Python function raised an exception.
     case python(PythonException)
-    /// The Swift function threw an error.
+    /// The Swift function threw an error. Reading the value throws a `Codable` error as it was instead.
     case swift(SwiftFailure)
     /// The command ended with a status other than 0.
     case commandFailed(CommandFailed)
@@ -142,6 +142,7 @@ public struct SwiftFailure: Sendable, Hashable {
     public let message: String
     /// The task that threw it.
     public let task: TaskFailure
+    let carried: CarriedError?
 }
 
 /// Which task failed, where, and why.

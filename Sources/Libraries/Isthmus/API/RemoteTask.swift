@@ -28,15 +28,16 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
     ///
     /// A value of more than 1 MiB stays in the cluster until it is awaited here or another task needs it.
     ///
-    /// - Throws: `IsthmusError` if the task has no value. `CancellationError`, at once, if the awaiting
-    ///   Swift task is cancelled; this task is cancelled then too, even if it is running, unless it is
-    ///   detached or attached, or another Swift task still awaits it. So are the tasks that it depends on,
-    ///   once they have no `RemoteTask` and no other task needs them.
+    /// - Throws: `IsthmusError` if the task has no value, or the error of a Swift function if that is
+    ///   `Codable` and this program has its type. `CancellationError`, at once, if the awaiting Swift task is
+    ///   cancelled; this task is cancelled then too, even if it is running, unless it is detached or
+    ///   attached, or another Swift task still awaits it. So are the tasks that it depends on, once they have
+    ///   no `RemoteTask` and no other task needs them.
     public var value: Value {
         get async throws {
             // Nobody reads it, so it needs no neutral form, and may stay in the cluster.
             if Value.self == NoValue.self, let nothing = NoValue() as? Value {
-                if let error = try await outcome.error { throw error }
+                if let error = try await outcome.error { throw error.restored }
                 return nothing
             }
             do {
@@ -49,7 +50,7 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
                 }
             } catch {
                 handle.session.forwarder.failures.note(error)
-                throw error
+                throw error.restored
             }
         }
     }
@@ -105,10 +106,7 @@ public struct RemoteTask<Value: Decodable & Sendable>: Sendable {
 extension RemoteTask: Encodable {
     /// Always throws: a task can only be encoded by `submit`.
     public func encode(to encoder: any Encoder) throws {
-        let context = EncodingError.Context(
-            codingPath: encoder.codingPath,
-            debugDescription: "task \(id) can be an argument of submit, not part of other encoded data")
-        throw EncodingError.invalidValue(self, context)
+        throw AwaitedValue.refusal(of: self, "task \(id)", in: encoder)
     }
 }
 

@@ -122,6 +122,7 @@ struct GraphSubmission: ~Copyable {
             switch dependency {
             case .task(let handle): tasks.append(try await handle.dependency())
             case .node(let needed): tasks.append(submitted[needed.place]!)
+            case .awaited(let value, let reader): tasks.append(try await value.put(for: reader))
             case .object(let object, let reader): tasks.append(try await object.submitCopy(for: reader))
             }
         }

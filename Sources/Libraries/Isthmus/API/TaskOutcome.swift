@@ -225,8 +225,10 @@ struct ReceivedOutcome: Sendable {
     ) -> IsthmusError {
         let type = summary?["class"]?.string ?? "an exception"
         let message = summary?["message"]?.string ?? failure.detail
-        if isSwift {
-            let report = SwiftFailure(type: type, message: message, task: failure)
+        // A Swift function may have passed on the exception of a Python task.
+        if isSwift, summary?["bases"] == nil {
+            let report = SwiftFailure(
+                type: type, message: message, task: failure, carried: CarriedError(in: summary))
             return CommandFailed(report).map(IsthmusError.commandFailed) ?? .swift(report)
         }
         var attributes: [String: DynamicValue] = [:]

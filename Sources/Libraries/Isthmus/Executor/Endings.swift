@@ -60,12 +60,16 @@ extension SwiftExecutor {
                 let delay = NeutralPair(.string("snooze_us"), snooze.duration.microsecondsArgument)
                 return failure("Snooze", .none, snooze.description, facts: [delay])
             default:
-                return failure("\(type(of: error))", .none, SwiftFailure.text(of: error))
+                let (type, message, facts, traceback) = error.summary
+                return failure(type, .none, message, facts: facts, traceback: traceback)
             }
         }
     }
 
-    static func failure(_ type: String, _ reason: OutcomeReason, _ text: String, facts: [NeutralPair] = [])
+    static func failure(
+        _ type: String, _ reason: OutcomeReason, _ text: String, facts: [NeutralPair] = [],
+        traceback: String = ""
+    )
         -> Ending
     {
         var message = text
@@ -78,10 +82,11 @@ extension SwiftExecutor {
         ]
         let summary = NeutralValue.map(words + facts)
         // Encoding cannot fail: strings and numbers always have a neutral form.
-        let parts =
+        var parts =
             (try? summary.encoded()).map {
                 [ExecutorRuntime.TaskOutcome.Part(.exceptionSummary, .neutral, $0)]
             } ?? []
+        if !traceback.isEmpty { parts.append(.init(.traceback, .raw, Array(traceback.utf8))) }
         return .outcome(.init(.exception, reason, detail: reason == .none ? "" : message, parts: parts))
     }
 }

@@ -43,15 +43,21 @@ struct ChunkedCall {
     }
 
     private static func summary(of error: any Error) -> NeutralValue {
-        let (type, message, isProblem) =
-            switch error {
-            case CallFailure.argumentsNotDecodable(let text): ("ArgumentsNotDecodable", text, false)
-            case CallFailure.resultNotEncodable(let text): ("ResultNotEncodable", text, true)
-            default: ("\(Swift.type(of: error))", SwiftFailure.text(of: error), false)
-            }
-        return .map([
-            NeutralPair(.string("class"), .string(type)), NeutralPair(.string("message"), .string(message)),
-            NeutralPair(.string("traceback"), .string("")), NeutralPair(.string("problem"), .bool(isProblem)),
-        ])
+        var summary = error.summary
+        var isProblem = false
+        switch error {
+        case CallFailure.argumentsNotDecodable(let text): summary = ("ArgumentsNotDecodable", text, [], "")
+        case CallFailure.resultNotEncodable(let text):
+            summary = ("ResultNotEncodable", text, [], "")
+            isProblem = true
+        default: break
+        }
+        let words = [
+            NeutralPair(.string("class"), .string(summary.type)),
+            NeutralPair(.string("message"), .string(summary.message)),
+            NeutralPair(.string("traceback"), .string(summary.traceback)),
+            NeutralPair(.string("problem"), .bool(isProblem)),
+        ]
+        return .map(words + summary.facts)
     }
 }

@@ -32,6 +32,8 @@ struct MapRows {
     let width: Int
     /// A lower bound for the number of rows; 0 if unknown.
     let known: Int
+    /// Whether the only column has all arguments of each call, which then cannot be part of a chunk.
+    var hasWholeCalls = false
 
     /// Wraps an iterator in a class, so that one closure can advance several iterators of different types.
     private final class Source<Elements: IteratorProtocol> where Elements.Element: Encodable {

@@ -60,6 +60,7 @@ final class MapRun {
             && options.placement.backend != "celery" && options.placement.kind != .background
             && (options.timeout == nil || chunkSize != nil) && !options.isConcurrent
             && function.kind != .command && options.placement.drives == nil && pool == nil
+            && !rows.hasWholeCalls
         var function = function
         var options = options
         function.isChunked = isChunked
@@ -97,7 +98,7 @@ final class MapRun {
             isAtEnd = true
             cancel()
             lease.session.forwarder.failures.note(error)
-            throw error
+            throw error.restored
         }
     }
 
@@ -167,7 +168,7 @@ final class MapRun {
         if isChunked {
             arguments = .array([.array(rows.columns.map { CallColumn(packing: $0).neutral })])
         } else {
-            arguments = .array(rows.row(0))
+            arguments = self.rows.hasWholeCalls ? rows.columns[0][0] : .array(rows.row(0))
         }
         let call = try EncodedCall(arguments, dependencies, for: function.kind)
         let task = try await lease.session.submit(

@@ -61,14 +61,8 @@ struct BatchRows: Sendable {
 
     /// Puts values in the places of the tasks among the arguments.
     fileprivate mutating func insert(_ values: [NeutralValue]) {
-        func filled(_ value: NeutralValue) -> NeutralValue {
-            if case .dependency(let index) = value { return values[Int(index)] }
-            if case .array(let elements) = value { return .array(elements.map(filled)) }
-            guard case .map(let pairs) = value else { return value }
-            return .map(pairs.map { NeutralPair(filled($0.key), filled($0.value)) })
-        }
-        columns = columns.map { $0.map(filled) }
-        settings = settings.mapValues(filled)
+        columns = columns.map { $0.map { $0.filled(with: values) } }
+        settings = settings.mapValues { $0.filled(with: values) }
     }
 
     mutating func append(_ other: BatchRows) {

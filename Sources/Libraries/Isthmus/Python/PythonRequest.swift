@@ -130,6 +130,8 @@ struct PythonRequest: Sendable {
                         + "the same `interpreter:`, or pass its `object` to send a copy")
             }
             tasks.append(try await object.submitCopy(for: .python))
+        case nil where owner is AwaitedValue:
+            if let value = owner as? AwaitedValue { tasks.append(try await value.put(for: .python)) }
         case nil:
             guard let task = owner as? TaskHandle else { throw IsthmusError.misplacedNode }
             tasks.append(try await task.dependency())

@@ -39,20 +39,20 @@ extension ClientProvider {
     nonisolated(nonsending) public func enqueue<Value>(
         _ call: TaskCall<Value>, retries: TaskOptions.Retries? = nil, job: JobOptions = JobOptions(),
         options: TaskOptions = TaskOptions()
-    ) async throws -> TypedJob<Value> {
+    ) async throws -> ClusterJob<Value> {
         var options = options
         options.retries = retries ?? options.retries
         let enqueued = try await client.enqueue(
             call.function, call.arguments, keywords: call.arguments.keywords, job: job, options: options)
-        return TypedJob(clusterJob: enqueued)
+        return ClusterJob(id: enqueued.id, isNew: enqueued.isNew, client: enqueued.client)
     }
 
     /// The job with this id, which any client may have enqueued. This does not ask the scheduler, so a wrong
     /// id or type is an error of the job's methods.
     nonisolated(nonsending) public func job<Value>(
         _ id: String, as type: Value.Type
-    ) async throws -> TypedJob<Value> {
-        TypedJob(clusterJob: try await client.job(id))
+    ) async throws -> ClusterJob<Value> {
+        ClusterJob(id: id, isNew: false, client: try await client)
     }
 
     /// Makes the cluster run a call at each tick; see `Client.schedule`.
@@ -65,31 +65,5 @@ extension ClientProvider {
         try await client.schedule(
             name, timing, call.function, call.arguments, keywords: call.arguments.keywords, missed: missed,
             overlap: overlap, options: options)
-    }
-}
-
-/// A job that knows the type of its value.
-public struct TypedJob<Value: Decodable & Sendable>: Sendable {
-    /// The same job without its type, which can be retried, changed or deleted.
-    public let clusterJob: ClusterJob
-
-    /// What `job(_:as:)` takes, in any program.
-    public var id: String { clusterJob.id }
-
-    /// Suspends until the job has ended, and returns its value; see `ClusterJob.result`.
-    public func result(timeout: Duration? = nil) async throws -> Value {
-        try await clusterJob.result(as: Value.self, timeout: timeout)
-    }
-
-    /// The state and progress of the job.
-    public func status() async throws -> JobStatus { try await clusterJob.status() }
-
-    /// The steps of the job, in the order of their start.
-    public func steps() async throws -> [StepStatus] { try await clusterJob.steps() }
-
-    /// Stops the job; see `ClusterJob.cancel`.
-    @discardableResult
-    public func cancel(running: Bool = true, cleanUp: Bool = true) async throws -> Bool {
-        try await clusterJob.cancel(running: running, cleanUp: cleanUp)
     }
 }

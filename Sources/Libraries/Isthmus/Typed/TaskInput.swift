@@ -1,6 +1,7 @@
 public import FoundationEssentials
 
-/// What a typed call takes for a parameter of the type `InputValue`: such a value, or a task that has one.
+/// What a typed call takes for a parameter of the type `InputValue`: such a value, or a task, step or job
+/// that has one.
 ///
 ///     let invoice = try await client.submit(Shop.invoice(order: 7))
 ///     try await client.submit(Shop.archive(invoice: invoice))

@@ -8,6 +8,7 @@ struct EncodedCall: Sendable {
         case task(TaskHandle)
         case node(GraphNode)
         case object(PythonObject, reader: ExecutorKind)
+        case awaited(AwaitedValue, reader: ExecutorKind)
     }
 
     let encoding: NeutralEncoding
@@ -21,6 +22,7 @@ struct EncodedCall: Sendable {
             switch dependency {
             case .task(let handle): tasks.append(try await handle.dependency())
             case .object(let object, let reader): tasks.append(try await object.submitCopy(for: reader))
+            case .awaited(let value, let reader): tasks.append(try await value.put(for: reader))
             case .node: throw IsthmusError.misplacedNode
             }
         }
@@ -30,13 +32,19 @@ struct EncodedCall: Sendable {
 
 struct CallEncoder {
     private let dependencies: NeutralDependencies
-    private var positional: [NeutralValue] = []
+    private(set) var positional: [NeutralValue] = []
     private let kind: ExecutorKind
 
     init(_ function: TaskFunction, forFingerprint: Bool = false) {
         kind = function.kind
         dependencies = NeutralDependencies(
             forHints: function.reachesHints, forFingerprint: forFingerprint, forSwift: kind == .swift)
+    }
+
+    /// For one of several calls that share their dependencies.
+    init(_ function: TaskFunction, _ dependencies: NeutralDependencies) {
+        kind = function.kind
+        self.dependencies = dependencies
     }
 
     mutating func append(_ argument: some Encodable) throws(IsthmusError) {
@@ -58,6 +66,48 @@ struct CallEncoder {
     /// The arguments before they become bytes.
     func call(keywords: [String: any Encodable & Sendable]) throws(IsthmusError) -> NeutralValue {
         .call(positional, try named(keywords))
+    }
+
+    /// The arguments of a call that the cluster stores. It outlives this client's tasks, so it waits for the
+    /// tasks, steps and jobs among its arguments, and contains their values.
+    nonisolated(nonsending) func storedCall(keywords: [String: any Encodable & Sendable]) async throws
+        -> NeutralValue
+    {
+        let call = try call(keywords: keywords)
+        var values: [NeutralValue] = []
+        for owner in dependencies.owners { values.append(try await storedValue(of: owner)) }
+        return values.isEmpty ? call : call.filled(with: values)
+    }
+
+    nonisolated(nonsending) func finishStored(keywords: [String: any Encodable & Sendable]) async throws
+        -> NeutralEncoding
+    {
+        try EncodedCall(try await storedCall(keywords: keywords), NeutralDependencies(), for: kind).encoding
+    }
+
+    nonisolated(nonsending) private func storedValue(of owner: (any AnyObject & Sendable)?) async throws
+        -> NeutralValue
+    {
+        if let awaited = owner as? AwaitedValue {
+            return dependencies.isForFingerprint ? .string(awaited.name) : try await awaited.read(kind)
+        }
+        guard let task = owner as? TaskHandle else {
+            throw IsthmusError.argumentNotEncodable(
+                path: "", problem: "a stored call outlives the handles and nodes of this client: pass a value"
+            )
+        }
+        switch await task.value() {
+        case .failed(let error): throw error
+        case .interrupted: throw CancellationError()
+        case .outcome(let outcome):
+            guard dependencies.isForFingerprint else {
+                return try outcome.argument(for: kind, of: task.entry)
+            }
+            // Equal records may have different pickles.
+            return try outcome.neutralValue(of: task.entry).replacing {
+                if case .origin = $0 { .null } else { nil }
+            }
+        }
     }
 
     func finish(_ call: NeutralValue) throws(IsthmusError) -> EncodedCall {
@@ -150,6 +200,7 @@ extension EncodedCall {
             switch owner {
             case let handle as TaskHandle: return .task(handle)
             case let node as GraphNode: return .node(node)
+            case let value as AwaitedValue: return .awaited(value, reader: kind)
             case let placeholder as PythonPlaceholder:
                 switch placeholder.content {
                 case .object(let object), .instance(let object): return .object(object, reader: kind)

@@ -121,7 +121,7 @@ struct JobArguments: Sendable {
         }
     }
 
-    private static func read(_ job: ClusterJob) async -> JobArguments {
+    private static func read(_ job: ClusterJob<DynamicValue>) async -> JobArguments {
         do {
             let shown = try await job.shownArguments(within: patience)
             if let text = shown.string { return JobArguments(pickled: text) }

@@ -27,7 +27,7 @@ import Testing
 
     @Test func `A job waits for its rate, and keeps its key until it is cancelled`() async throws {
         let (client, name) = (try await SharedCluster.client, uniqueName())
-        let rate = ClusterJob.Rate(name, 1, per: .seconds(3_600))
+        let rate = JobOptions.Rate(name, 1, per: .seconds(3_600))
         #expect(
             try await client.enqueue(.python("math:hypot"), 3, 4, rate: rate).result(as: Double.self) == 5)
         let job = try await client.enqueue(.swift("answer"), key: name, rate: rate)
@@ -45,7 +45,7 @@ import Testing
     @Test func `Swift reads the values and exceptions of Python's jobs`() async throws {
         let client = try await SharedCluster.client
         let source = "import isthmus\ndef f(n): return isthmus.get_client().enqueue(bytes, n).id"
-        func enqueued(_ size: Int) async throws -> ClusterJob {
+        func enqueued(_ size: Int) async throws -> ClusterJob<DynamicValue> {
             client.job(
                 try await client.submit(.python(source: source, name: "f"), size, as: String.self).value)
         }
@@ -68,7 +68,7 @@ import Testing
         func version(_ body: String) -> TaskFunction {
             .python(source: "def \(name)(a, b):\n    print(a)\n    return \(body)", name: name)
         }
-        var jobs: [ClusterJob] = []
+        var jobs: [ClusterJob<DynamicValue>] = []
         for number in 1...3 {
             jobs.append(try await client.enqueue(version("a // b"), number, keywords: ["b": 0]))
         }

@@ -83,7 +83,7 @@ import Testing
 
     @Test func `A pool keeps its version and size when the embedded cluster is killed`() async throws {
         try write(code: 1, weights: "old")
-        let service = IsthmusService(.init(configuration: configuration { $0.pythonModules = [source] }))
+        let service = IsthmusService(configuration { $0.pythonModules = [source] })
         let running = Task { try await service.run() }
         let pools = service.perSession { [net] client in
             // The order of a dictionary differs each time.
@@ -115,7 +115,7 @@ import Testing
         try write(code: 1, weights: "old")
         let log = LogRecorder(from: .error)
         let service = IsthmusService(
-            .init(configuration: configuration { $0.pythonModules = [source] }), logger: log.logger)
+            configuration { $0.pythonModules = [source] }, logger: log.logger)
         let running = Task { try await service.run() }
         let pools = service.perSession { [net, model] client in
             let weights = model.has("changed") ? "other" : "v1"

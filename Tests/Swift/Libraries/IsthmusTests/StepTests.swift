@@ -14,7 +14,7 @@ private enum StepCluster {
 /// A job of `stepJob` in TestFunctions, with the file in which it notes what has run.
 private struct Story {
     let file = Marker()
-    let job: ClusterJob
+    let job: ClusterJob<DynamicValue>
 
     init(
         _ name: String, failing: [String] = [], on client: Client? = nil, options: TaskOptions = TaskOptions()
@@ -245,20 +245,16 @@ private struct Story {
         #expect(try await StepCluster.client.job(story.job.id).result(as: String.self) == "tea")
     }
 
-    @Test func `A stored function is refused if the modules are too large`() async throws {
+    @Test func `A job has the large files of its client`() async throws {
         let folder = NSTemporaryDirectory() + "/" + uniqueName()
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let module = folder + "/weights.py"
-        try Data(count: 9 << 20).write(to: URL(filePath: module))
+        let source = "def size(): return len('\(String(repeating: "w", count: 9 << 20))')"
+        try Data(source.utf8).write(to: URL(filePath: module))
         let client = try await Client(connecting: StepCluster.client.address, pythonModules: [module])
-        let ofJob = await #expect(throws: IsthmusError.self) {
-            _ = try await client.enqueue(.swift("total"), [2, 3])
-        }
-        let ofQueue = await #expect(throws: IsthmusError.self) {
-            try await client.queue(uniqueName(), of: Int.self).serve(.python("weights:load"))
-        }
-        #expect(ofJob?.code == .limit && ofQueue?.code == .limit)
+        let job = try await client.enqueue(.python("weights:size"))
+        #expect(try await job.result(as: Int.self) == 9 << 20)
         await client.close()
     }
 

@@ -74,16 +74,8 @@ extension IsthmusService {
         let job = try await python.enqueue(Depot.invoice(order: 8), retries: 1, job: rules)
         #expect(try await python.enqueue(Depot.invoice(order: 9), job: rules).id == job.id)
         #expect(try await job.status().state == .scheduled)
-        _ = try await job.clusterJob.runNow()
+        _ = try await job.runNow()
         #expect(try await job.result().order == 8)
-    }
-
-    @Test func `A job takes no task, because it outlives the client`() async throws {
-        let task = try await python.submit(Depot.invoice(order: 2))
-        let error = await #expect(throws: IsthmusError.self) {
-            try await python.enqueue(Depot.revenue(invoices: [task], discount: 0.0))
-        }
-        #expect(error?.code == .argumentNotEncodable)
     }
 
     @Test func `A schedule builds its arguments from the hints`() async throws {
@@ -106,7 +98,7 @@ extension IsthmusService {
         #expect(try await python.enqueue(add(2, 3)).result() == 5)
         let latest = JobOptions(delay: .seconds(3_600), key: uniqueName(), replaces: true)
         let replaced = try await python.enqueue(add(1, 1), job: latest)
-        #expect(try await python.enqueue(add(2, 2), job: latest).clusterJob.runNow())
+        #expect(try await python.enqueue(add(2, 2), job: latest).runNow())
         #expect(try await replaced.result() == 4)
     }
 

@@ -23,13 +23,8 @@ extension Client {
     ) async throws -> ClusterSchedule {
         var encoder = CallEncoder(function)
         for argument in repeat each arguments { try encoder.append(argument) }
-        let call = try encoder.finish(keywords: keywords)
-        guard call.dependencies.isEmpty else {
-            throw IsthmusError.argumentNotEncodable(
-                path: "",
-                problem: "a schedule outlives the tasks of this client: await the value and pass that")
-        }
-        let bytes = call.encoding.joined(after: try Envelope.ofSchedule(function, options))
+        let call = try await encoder.finishStored(keywords: keywords)
+        let bytes = call.joined(after: try Envelope.ofSchedule(function, options))
         let job = try ServiceJob(function, options, call: EncodedValue(.neutral, bytes), of: lease.session)
         var settings = job.arguments.merging(timing.arguments) { $1 }
         settings["missed"] = .string(missed.rawValue)

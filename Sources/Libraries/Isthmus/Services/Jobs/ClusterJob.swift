@@ -1,7 +1,7 @@
 public import FoundationEssentials
 import Posix
 import TaskModel
-import Wire
+package import Wire
 
 extension Client {
     /// Hands a call to the cluster, which runs it without this client. Returns when the cluster has it.
@@ -9,7 +9,7 @@ extension Client {
     ///     let job = try await client.enqueue(.python("shop:remind"), 7, delay: .seconds(600))
     ///
     /// - Parameters:
-    ///   - arguments: as in `submit`, but without tasks.
+    ///   - arguments: as in `submit`. It waits for the tasks, steps and jobs among them.
     ///   - delay: it starts no earlier than after this time.
     ///   - time: likewise, by the clock of the scheduler.
     ///   - key: while a job with this key is unfinished, that one is returned, and nothing is enqueued.
@@ -20,13 +20,13 @@ extension Client {
     nonisolated(nonsending) public func enqueue<each Argument: Encodable>(
         _ function: TaskFunction, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], delay: Duration? = nil, at time: Date? = nil,
-        key: String? = nil, rate: ClusterJob.Rate? = nil, keep: Duration? = nil,
+        key: String? = nil, rate: JobOptions.Rate? = nil, keep: Duration? = nil,
         options: TaskOptions = TaskOptions()
-    ) async throws -> ClusterJob {
+    ) async throws -> ClusterJob<DynamicValue> {
         var encoder = CallEncoder(function)
         for argument in repeat each arguments { try encoder.append(argument) }
         let job = JobOptions(delay: delay, at: time, key: key, rate: rate, keep: keep)
-        let call = try encoder.finish(keywords: keywords)
+        let call = try await encoder.finishStored(keywords: keywords)
         return try await enqueue(function, call: call, job: job, options: options)
     }
 
@@ -38,31 +38,27 @@ extension Client {
         _ function: TaskFunction, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], job: JobOptions,
         options: TaskOptions = TaskOptions()
-    ) async throws -> ClusterJob {
+    ) async throws -> ClusterJob<DynamicValue> {
         var encoder = CallEncoder(function)
         for argument in repeat each arguments { try encoder.append(argument) }
-        let call = try encoder.finish(keywords: keywords)
+        let call = try await encoder.finishStored(keywords: keywords)
         return try await enqueue(function, call: call, job: job, options: options)
     }
 
     nonisolated(nonsending) func enqueue(
-        _ function: TaskFunction, call: EncodedCall, job: JobOptions, options: TaskOptions
-    ) async throws -> ClusterJob {
-        guard call.dependencies.isEmpty else {
-            throw IsthmusError.argumentNotEncodable(
-                path: "", problem: "a job outlives the tasks of this client: await the value and pass that")
-        }
+        _ function: TaskFunction, call: NeutralEncoding, job: JobOptions, options: TaskOptions
+    ) async throws -> ClusterJob<DynamicValue> {
         let envelope = try Envelope.current(for: function, options)
         var rules = try job.arguments()
         let definition = try SharedDefinition(function, options, of: lease.session)
         rules["definition"] = .string(definition.name)
         return try await send(
-            definition, rules, EncodedValue(.neutral, call.encoding.joined(after: envelope)))
+            definition, rules, EncodedValue(.neutral, call.joined(after: envelope)))
     }
 
     private func send(
         _ definition: SharedDefinition, _ rules: ServiceArguments, _ call: EncodedValue
-    ) async throws -> ClusterJob {
+    ) async throws -> ClusterJob<DynamicValue> {
         let id = "\(SessionID(randomUInt64()))\(SessionID(randomUInt64()))"
         let endpoint = ServiceEndpoint(self, "jobs", id)
         while true {
@@ -74,7 +70,9 @@ extension Client {
     }
 
     /// The job with this id, which any client may have enqueued. This does not ask the scheduler.
-    public func job(_ id: String) -> ClusterJob { ClusterJob(id: id, isNew: false, client: self) }
+    public func job(_ id: String) -> ClusterJob<DynamicValue> {
+        ClusterJob(id: id, isNew: false, client: self)
+    }
 
     /// The jobs that were enqueued last, the latest first.
     ///
@@ -104,10 +102,10 @@ extension ServiceError.Code {
     public static let notFound = ServiceError.Code(rawValue: "notFound")
 }
 
-/// A call that belongs to the cluster. Only `cancel` stops it.
+/// A call that belongs to the cluster. Only `cancel` stops it. As an argument, it stands for its value.
 ///
 /// Its methods throw `ServiceError` with the code `notFound` if there is no such job, or no longer.
-public struct ClusterJob: Sendable {
+public struct ClusterJob<Value: Decodable & Sendable>: Sendable {
     /// What `Client.job` takes, in any program.
     public let id: String
     /// Whether the call that has returned this has made the job, and not found it by its key or id.
@@ -145,9 +143,21 @@ public struct ClusterJob: Sendable {
     /// - Parameter timeout: after so long, it throws `ServiceError` with the code `timedOut`, which says what
     ///   holds up the job; nil: no limit.
     /// - Throws: what `RemoteTask.value` throws, and `ServiceError` if the outcome could not be kept.
-    public func result<Value: Decodable & Sendable>(
-        as type: Value.Type = Value.self, timeout: Duration? = nil
-    ) async throws -> Value {
+    public func result(timeout: Duration? = nil) async throws -> Value {
+        try await result(as: Value.self, timeout: timeout)
+    }
+
+    /// Like ``result(timeout:)``, for a value of another type.
+    public func result<Other: Decodable & Sendable>(as type: Other.Type, timeout: Duration? = nil)
+        async throws
+        -> Other
+    {
+        try await outcome(timeout: timeout) { try await $0.value(as: type, client) }
+    }
+
+    private func outcome<Read>(timeout: Duration?, _ read: (JobOutcome) async throws -> Read) async throws
+        -> Read
+    {
         var cause = ""
         let answer = try await endpoint.wait(
             "result", [:], timeout: timeout, noteCause: { cause = ": \($0)" })
@@ -155,7 +165,7 @@ public struct ClusterJob: Sendable {
             throw ServiceError(.timedOut, "the job \(id) did not end within \(timeout ?? .zero)\(cause)")
         }
         let status: JobStatus = try found(reply).decoded()
-        if status.state == .succeeded, Value.self == NoValue.self, let nothing = NoValue() as? Value {
+        if status.state == .succeeded, Read.self == NoValue.self, let nothing = NoValue() as? Read {
             return nothing
         }
         guard status.state != .cancelled else {
@@ -170,7 +180,7 @@ public struct ClusterJob: Sendable {
                 .limit,
                 "the job \(id) has \(status.state), but its outcome is not kept: \(status.error ?? "")")
         }
-        return try await JobOutcome(record, function: status.function).value(as: type, client)
+        return try await read(JobOutcome(record, function: status.function))
     }
 
     /// An outcome that does not fit into one reply is read in pieces.
@@ -193,6 +203,32 @@ public struct ClusterJob: Sendable {
     func found(_ reply: ServiceReply) throws -> ServiceReply {
         guard case .null = reply.value else { return reply }
         throw ServiceError.unknownJob(id)
+    }
+}
+
+extension ClusterJob where Value == DynamicValue {
+    /// For a job without a type, the result has the type that the caller needs.
+    @_disfavoredOverload
+    public func result<Other: Decodable & Sendable>(timeout: Duration? = nil) async throws -> Other {
+        try await result(as: Other.self, timeout: timeout)
+    }
+}
+
+extension ClusterJob: TaskInput {
+    /// A job stands for its value.
+    public typealias InputValue = Value
+
+    /// Always throws: a job can only be encoded as an argument of a call.
+    public func encode(to encoder: any Encoder) throws {
+        throw AwaitedValue.refusal(of: self, "job \(id)", in: encoder)
+    }
+}
+
+extension ClusterJob: NeutralRepresentable {
+    package func neutralValue(_ dependencies: NeutralDependencies) -> NeutralValue {
+        AwaitedValue("the value of the job \(id)", of: client) { reader in
+            try await outcome(timeout: nil) { try $0.argument(for: reader) }
+        }.placeholder(among: dependencies)
     }
 }
 

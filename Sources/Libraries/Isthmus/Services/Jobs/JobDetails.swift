@@ -69,6 +69,13 @@ extension ClusterJob {
         try changed(await alone.update(to: function))
     }
 
+    /// The same for a Swift function.
+    @discardableResult public func update<Signature>(to function: SwiftFunction<Signature>) async throws
+        -> Bool
+    {
+        try await update(to: .swift(function.name))
+    }
+
     private func changed(_ changes: JobChanges) throws -> Bool {
         guard let why = changes.skipped.keys.first else { return changes.changed > 0 }
         throw ServiceError(.invalid, "the job \(id) stays as it is: \(why)")
@@ -78,7 +85,7 @@ extension ClusterJob {
     ///
     /// - Parameter type: is decoded from a map: `args` is the list of the positional arguments, and `kwargs`
     ///   has the keywords.
-    public func arguments<Value: Decodable & Sendable>(as type: Value.Type) async throws -> Value {
+    public func arguments<Given: Decodable & Sendable>(as type: Given.Type) async throws -> Given {
         let (stored, _) = try await storedArguments()
         guard stored.codec == .neutral else {
             return try await client.submit(.python(Self.reader + ":read"), Data(stored.bytes), as: type).value

@@ -18,16 +18,16 @@ public struct JobOptions: Sendable {
     /// keeps its due time. If it is running, it runs once more afterwards. This excludes `keepKey`.
     public var replaces: Bool
     /// Limits how often the attempts of all jobs with this rate start.
-    public var rate: ClusterJob.Rate?
+    public var rate: Rate?
     /// Limits how many of the jobs with this limit run at once.
-    public var limit: ClusterJob.Limit?
+    public var limit: Limit?
     /// How long the status and the result stay after the end. Nil: an hour, or two weeks if the job fails.
     public var keep: Duration?
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(
         delay: Duration? = nil, at time: Date? = nil, key: String? = nil, keepKey: Duration? = nil,
-        replaces: Bool = false, rate: ClusterJob.Rate? = nil, limit: ClusterJob.Limit? = nil,
+        replaces: Bool = false, rate: Rate? = nil, limit: Limit? = nil,
         keep: Duration? = nil
     ) {
         self.delay = delay
@@ -65,7 +65,7 @@ public struct JobOptions: Sendable {
     }
 }
 
-extension ClusterJob {
+extension JobOptions {
     /// A limit on how many jobs start, in the whole cluster.
     public struct Rate: Sendable {
         fileprivate let arguments: ServiceArguments

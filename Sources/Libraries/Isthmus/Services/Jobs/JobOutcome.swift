@@ -47,12 +47,19 @@ struct JobOutcome {
             id: head.attempt.task, CheckedCall(attachedTo: .python(function)))
     }
 
+    /// Its value as an argument of a function of this kind.
+    func argument(for reader: ExecutorKind) throws -> NeutralValue {
+        do { return try outcome.argument(for: reader, of: entry) } catch { throw error.restored }
+    }
+
     /// A Python worker converts a value that is pickled.
     func value<Value: Decodable & Sendable>(as type: Value.Type, _ client: Client) async throws -> Value {
         client.lease.session.forwarder.showWarning(of: outcome)
         guard outcome.head.status == .value,
             let pickle = outcome.parts.first(where: { $0.kind == .value && $0.codec == .pickle })
-        else { return try outcome.value(as: type, of: entry) }
+        else {
+            do { return try outcome.value(as: type, of: entry) } catch { throw error.restored }
+        }
         do {
             return try await client.submit(Self.unpickling, pickle.bytes.data, buffers, as: type).value
         } catch let error as IsthmusError {

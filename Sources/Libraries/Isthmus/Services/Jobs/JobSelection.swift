@@ -112,6 +112,13 @@ public struct JobSelection: Sendable {
         return try await change("update", ["definition": .string(definition.name)], defining: definition)
     }
 
+    /// The same for a Swift function.
+    @discardableResult public func update<Signature>(to function: SwiftFunction<Signature>) async throws
+        -> JobChanges
+    {
+        try await update(to: .swift(function.name))
+    }
+
     /// Starts no further attempt of the function's jobs, also of later ones, until ``resume()``. Returns
     /// false if they were paused already. The selection must name a function, and nothing else.
     @discardableResult public func pause() async throws -> Bool { try await ofFunction("pause") }

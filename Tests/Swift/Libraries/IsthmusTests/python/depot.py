@@ -21,6 +21,16 @@ class Label:
     batch: int
 
 
+@dataclass
+class Note:
+    text: str
+    path: str
+
+
+def write(note: Note) -> None:
+    Path(note.path).write_text(note.text)
+
+
 def invoice(order: int, price: float = 2.5) -> Invoice:
     return Invoice(order, order * price)
 

@@ -19,14 +19,15 @@ _WELL_KNOWN: Final = spelling.words("""
     Application Counter Environment Logger Request Response Router Service
     ActorPool ActorRegistration ActorStatus Arrival Batch CacheConsistency CacheReplicas Client ClientProvider
     ClusterCache ClusterCounter ClusterEvent ClusterJob ClusterLock ClusterMetrics ClusterSchedule
-    CommandFailed CommandResult ConstructorCall DataFrameError HeldLock IsthmusError IsthmusFailure JobChanges
-    JobDetails JobOptions JobSelection JobStatus MessageQueue MessageTopic NDArrayElement NDArrayError
-    NodeInfo Py PythonCoroutineTaking PythonException PythonFunction PythonKeywords PythonLiteral
+    CommandFailed CommandResult ConstructorCall DataFrameError EachMessage HeldLock IsthmusError
+    IsthmusFailure JobChanges JobDetails JobOptions JobSelection JobStatus MessageQueue MessageTopic
+    NDArrayElement NDArrayError NodeInfo
+    Py PythonCoroutineTaking PythonException PythonFunction PythonKeywords PythonLiteral
     PythonProject PythonSlice PythonStarred QueueConsumer QueueMessage QueueStatus RemoteTask RemoteValues
     RestartReport ScheduleStatus ServiceConfirmation ServiceError ServingOptions Snooze Step StepStatus Steps
     StoreMemory StreamCall SwiftFailure SwiftFunction TaskArgument TaskCall TaskContext TaskFailure
     TaskFunction TaskHook TaskHooks TaskInitializer TaskInput TaskNode TaskOutcome TaskOutput TaskRegistry
-    TaskView TopicSubscription TypedJob TypedPool
+    TaskView TopicSubscription TypedPool
 """)
 
 

@@ -51,6 +51,8 @@ final class AskedStep: Sendable {
 
 /// Any Swift task of the job may use it.
 final class JobAttempt: Sendable {
+    typealias Reading<Value> = @Sendable (JobOutcome) async throws -> Value
+
     private struct State {
         var count = 0
         /// The steps whose outcomes the job has not read, by their names, with the order of their start.
@@ -182,12 +184,15 @@ final class JobAttempt: Sendable {
     // MARK: Waiting
 
     func value<Value: Decodable & Sendable>(of step: AskedStep, as type: Value.Type) async throws -> Value {
-        try await run.shielding { [self] in try await wait(for: step, as: type) }
+        try await outcome(of: step) { [client] in try await $0.value(as: type, client) }
     }
 
-    private func wait<Value: Decodable & Sendable>(for step: AskedStep, as type: Value.Type) async throws
-        -> Value
+    func outcome<Value: Sendable>(of step: AskedStep, _ read: @escaping Reading<Value>) async throws -> Value
     {
+        try await run.shielding { [self] in try await wait(for: step, read) }
+    }
+
+    private func wait<Value: Sendable>(for step: AskedStep, _ read: Reading<Value>) async throws -> Value {
         let wait = waits.begin(for: step)
         defer { waits.end(wait) }
         await client.lease.session.wait(for: step.end)
@@ -196,7 +201,7 @@ final class JobAttempt: Sendable {
         if reply.value["suspended"] != nil { await leave() }
         // Decoding may take a task, so it comes before the turn.
         let outcome: Result<Value, any Error>
-        do { outcome = .success(try await decode(reply, of: step, as: type)) } catch {
+        do { outcome = .success(try await decode(reply, of: step, read)) } catch {
             outcome = .failure(error)
         }
         waits.noteReady(wait)
@@ -226,8 +231,8 @@ final class JobAttempt: Sendable {
         withExtendedLifetime(never) {}
     }
 
-    private func decode<Value: Decodable & Sendable>(
-        _ reply: ServiceReply, of step: AskedStep, as type: Value.Type
+    private func decode<Value>(
+        _ reply: ServiceReply, of step: AskedStep, _ read: Reading<Value>
     ) async throws -> Value {
         let ending = reply.value["state"]?.string
         if ending == "succeeded", Value.self == NoValue.self, let nothing = NoValue() as? Value {
@@ -245,7 +250,7 @@ final class JobAttempt: Sendable {
             let why = reply.value["error"]?.string ?? ""
             throw ServiceError(.limit, "the step '\(step.name)' has no outcome: \(why)")
         }
-        return try await JobOutcome(record, function: function).value(as: type, client)
+        return try await read(JobOutcome(record, function: function))
     }
 
     // MARK: The end

@@ -15,25 +15,23 @@ struct StepCall: Sendable {
     let definition: EncodedValue
     let arguments: [UInt8]
 
-    init<Value>(_ call: TaskCall<Value>, _ options: TaskOptions, of attempt: JobAttempt) throws {
+    nonisolated(nonsending) init<Value>(
+        _ call: TaskCall<Value>, _ options: TaskOptions, of attempt: JobAttempt
+    ) async throws {
         let job = try ServiceJob(call.function, options, of: nil)
         attempt.client.lease.session.warn(of: options)
         var encoder = CallEncoder(call.function)
         try encoder.append(call.arguments)
-        let encoded = try encoder.finish(keywords: call.arguments.keywords)
-        guard encoded.dependencies.isEmpty else {
-            throw IsthmusError.argumentNotEncodable(
-                path: "", problem: "a step outlives the tasks of its job: await the value and pass that")
-        }
+        let encoded = try await encoder.finishStored(keywords: call.arguments.keywords)
         function = call.function.description
         definition = job.definition
         let envelope = try Envelope.ofStep(call.function, options, inJobWith: attempt.run.headers)
-        arguments = encoded.encoding.joined(after: envelope)
+        arguments = encoded.joined(after: envelope)
         about = job.arguments
         let identity = NeutralValue.array(
             ["kind", "digest", "options"].compactMap { job.arguments[$0] ?? nil })
         about["definition"] = .string(blake2b128(try identity.encoded()).hexadecimal)
-        let compared = try ComparedCall(call)
+        let compared = try await ComparedCall(call)
         let parts = try compared.parts()
         about["fingerprint"] = .bytes(try compared.fingerprint())
         about["parts"] = .array(parts.map { .string($0.key) })
@@ -52,10 +50,10 @@ package struct ComparedCall {
     private let function: [NeutralValue]
     private let arguments: NeutralValue
 
-    package init<Value>(_ call: TaskCall<Value>) throws {
+    nonisolated(nonsending) package init<Value>(_ call: TaskCall<Value>) async throws {
         var encoder = CallEncoder(call.function, forFingerprint: true)
         try encoder.append(call.arguments)
-        arguments = try encoder.call(keywords: call.arguments.keywords).sortingMaps()
+        arguments = try await encoder.storedCall(keywords: call.arguments.keywords).sortingMaps()
         // The definition of a command has the beginning of its command line.
         let command = call.function.kind == .command ? try call.function.definition() : []
         function = [.string(call.function.description), .bytes(command)]

@@ -1,5 +1,5 @@
 import TaskModel
-import Wire
+package import Wire
 
 /// The steps of the running job: named calls whose outcomes the cluster keeps for the job's later attempts.
 ///
@@ -101,7 +101,8 @@ public enum Steps {
     }
 }
 
-/// A step of the running job, from `Steps.start`.
+/// A step of the running job, from `Steps.start`. As an argument of a call, it stands for its value: the call
+/// waits for the step, and throws its error.
 public struct Step<Value: Decodable & Sendable>: Sendable {
     let asked: AskedStep
     let job: JobAttempt
@@ -117,6 +118,24 @@ public struct Step<Value: Decodable & Sendable>: Sendable {
     ///   `stepMismatch`.
     nonisolated(nonsending) public var value: Value {
         get async throws { try await job.value(of: asked, as: Value.self) }
+    }
+}
+
+extension Step: TaskInput {
+    /// A step stands for its value.
+    public typealias InputValue = Value
+
+    /// Always throws: a step can only be encoded as an argument of a call.
+    public func encode(to encoder: any Encoder) throws {
+        throw AwaitedValue.refusal(of: self, "the step '\(name)'", in: encoder)
+    }
+}
+
+extension Step: NeutralRepresentable {
+    package func neutralValue(_ dependencies: NeutralDependencies) -> NeutralValue {
+        AwaitedValue("the value of the step \(name)", of: job.client) { reader in
+            try await job.outcome(of: asked) { try $0.argument(for: reader) }
+        }.placeholder(among: dependencies)
     }
 }
 

@@ -1,6 +1,7 @@
-"""A MkDocs hook that replaces `<!-- Swift module: NAME -->` with that library's public API.
+"""Generates docs/api/swift.md from the public declarations and their doc comments. It needs no Swift build.
 
-It reads the declarations and their doc comments from the source, so `make docs` needs no Swift build.
+Run it as `python dev/swift_reference.py`. It rewrites the text between `<!-- Swift module: NAME -->` and
+`<!-- end -->`.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parent / "parity"))
 
 import public_names
 
-MODULE = re.compile(r"<!-- Swift module: (\w+) -->")
+PAGE = Path(__file__).resolve().parents[1] / "docs" / "api" / "swift.md"
+MODULE = re.compile(r"(?s)(<!-- Swift module: (\w+) -->).*?<!-- end -->")
 TYPE = re.compile(r"\bpublic (?:final )?(struct|class|enum|protocol) ")
 #: Unlike the table of parity, the reference also lists operators and names in backticks.
 MEMBER = re.compile(r"\bpublic (?:[\w()]+ )*?(?:(?:func|var|let|typealias) `?|(?=init\b|subscript\b))(\w+)?")
@@ -27,8 +29,8 @@ FENCE = re.compile(r"(?s)(```.*?```)")
 GLOBAL = "Functions and type aliases"
 
 
-def on_page_markdown(markdown: str, **_: object) -> str:
-    return MODULE.sub(lambda found: reference(_sources(found[1])), markdown)
+def filled(page: str) -> str:
+    return MODULE.sub(lambda found: f"{found[1]}\n\n{reference(_sources(found[2]))}\n\n<!-- end -->", page)
 
 
 def _sources(module: str) -> list[str]:
@@ -128,3 +130,7 @@ def _prose(comment: list[str]) -> str:
         part = re.sub(r"(?m)^([^-\s].*\n)(?=- )", r"\1\n", part)
         parts[index] = re.sub(r"(?m)^  - ", "    - ", part)
     return "".join(parts)
+
+
+if __name__ == "__main__":
+    PAGE.write_text(filled(PAGE.read_text()))
