@@ -96,7 +96,7 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=100_000)
     count = parser.parse_args().jobs
     with tempfile.TemporaryDirectory() as folder:
-        command = [str(find_binary()), "up", "--directory", folder, "--state", f"{folder}/state"]
+        command = [find_binary(), "up", "--directory", folder, "--state", f"{folder}/state"]
         command += ["--slots", "2", "--python", sys.executable, "--log-level", "error"]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as cluster:
             try:

@@ -44,7 +44,7 @@ def cluster() -> Iterator[tuple[isthmus.Client, int]]:
     with tempfile.TemporaryDirectory(prefix="isthmus-jobs-") as folder, contextlib.ExitStack() as stack:
 
         def start(*arguments: str) -> dict[str, Any]:
-            command = [str(find_binary()), *arguments, "--log-level", "error"]
+            command = [find_binary(), *arguments, "--log-level", "error"]
             variables = os.environ | {"PYTHONPATH": str(Path(__file__).parents[1])}
             process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, env=variables))
             stack.callback(process.terminate)

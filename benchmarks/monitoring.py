@@ -127,7 +127,7 @@ def memory(tasks: int) -> None:
 
 
 def start(rounds: int, baseline: str | None) -> None:
-    own = str(find_binary())
+    own = find_binary()
     cases = {"Client()": (own, False), "Client(dashboard=True)": (own, True)}
     if baseline is not None:
         cases = {"baseline: Client()": (baseline, False)} | cases

@@ -60,7 +60,7 @@ def _refuse_quick_build() -> None:
     # A program that has not imported the client has not started a cluster.
     if embedded := sys.modules.get("isthmus._client.embedded"):
         with contextlib.suppress(embedded.ClusterError):
-            if embedded.find_binary().name == "isthmus-local":
+            if embedded.find_binary().endswith("/isthmus-local"):
                 sys.exit("The quick build is not optimised, so it gives no figures. Run `make setup-bench`.")
 
 

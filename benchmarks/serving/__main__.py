@@ -65,7 +65,7 @@ def main() -> None:
     options = parser.parse_args()
     if min(*options.callers, options.turns, options.seconds) <= 0:
         parser.error("--callers, --turns and --seconds must be positive")
-    binary = find_binary().resolve()
+    binary = Path(find_binary()).resolve()
     programs = options.programs or binary.parent
     settings = Settings(
         options.callers, options.turns, options.seconds, options.sides, options.waits, programs

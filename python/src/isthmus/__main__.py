@@ -21,7 +21,7 @@ def main() -> None:
 
         sys.exit(run(sys.argv[2:]))
     try:
-        binary = str(find_binary())
+        binary = find_binary()
     except ClusterError as error:
         sys.exit(f"isthmus: {error}")
     # The executable cannot tell this Python from its own path in an editable install or the user's site.

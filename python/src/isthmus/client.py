@@ -215,7 +215,9 @@ class Client(ClosableView):
                 from ._protocol.wire_fields import check_text
                 from ._tasks.shipping.nested import tenant_at
                 from ._tasks.shipping.shipment import shipment_of
-                from ._transport.keys import read_keys
+
+                if keys is not None:
+                    from ._transport.keys import read_keys
             oldest.require("cloudpickle")
             check_text("the name of a client", str(name))
             tenant = tenant_at(address)

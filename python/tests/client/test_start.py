@@ -80,6 +80,7 @@ def test_a_python_is_asked_for_its_library_only_if_it_is_not_the_running_one(tmp
 
 def test_an_interrupt_while_the_engine_is_imported_stops_the_cluster() -> None:
     script = """
+        import os
         from isthmus import Client
         from isthmus._client import embedded
         def during_import():
@@ -89,7 +90,7 @@ def test_an_interrupt_while_the_engine_is_imported_stops_the_cluster() -> None:
         try:
             Client(slots=1)
         except KeyboardInterrupt:
-            print([(one.process.returncode is None, one.directory.exists()) for one in started])
+            print([(one.process.returncode is None, os.path.exists(one.directory)) for one in started])
         with Client(slots=1) as client:
             print(client.submit(abs, -1).result(40))
     """

@@ -29,13 +29,13 @@ def build(tmp_path, monkeypatch):
 
 
 def test_it_stands_in_until_isthmus_is_built(build):
-    assert embedded.find_binary().resolve() == LOCAL.resolve()
+    assert embedded.find_binary() == str(LOCAL.resolve())
     # SwiftPM makes this link as soon as any optimised product is built.
     (build.parent / "triple/release").mkdir(parents=True)
     build.symlink_to("triple/release")
-    assert embedded.find_binary().resolve() == LOCAL.resolve()
+    assert embedded.find_binary() == str(LOCAL.resolve())
     (build / "isthmus").touch(0o755)
-    assert embedded.find_binary().samefile(build / "isthmus")
+    assert (build / "isthmus").samefile(embedded.find_binary())
 
 
 def test_a_program_is_told_once_that_it_uses_the_quick_build(build, capsys):

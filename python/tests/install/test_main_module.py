@@ -24,7 +24,7 @@ def run(*command: str) -> tuple[int, str, str]:
 @pytest.mark.parametrize(("argument", "code"), [("--version", 0), ("no such verb", 2)])
 def test_output_and_exit_code_are_those_of_the_command(argument: str, code: int) -> None:
     found = run(*MODULE, argument)
-    assert found == run(str(find_binary()), argument)
+    assert found == run(find_binary(), argument)
     assert found[0] == code
 
 

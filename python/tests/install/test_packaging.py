@@ -236,8 +236,8 @@ def test_an_editable_install_follows_the_repository(
     script(built, 'echo "$1 $ISTHMUS_PYTHON"')
     assert succeed(command, "up", VIRTUAL_ENV="") == f"up {python}\n"
     code = (
-        "import json, isthmus_bridge; from isthmus._client.embedded import find_binary; "
-        "print(json.dumps([isthmus_bridge.__file__, str(find_binary().resolve())]))"
+        "import json, os, isthmus_bridge; from isthmus._client.embedded import find_binary; "
+        "print(json.dumps([isthmus_bridge.__file__, os.path.realpath(find_binary())]))"
     )
     found = json.loads(succeed(python, "-c", code, **borrowed))
     assert found == [str(repository / "bridge/src/isthmus_bridge/__init__.py"), str(built)]

@@ -11,11 +11,13 @@ import contextlib
 import functools
 import os
 import signal
-import subprocess
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge import cancellation
 from isthmus_bridge.runtime import guests
+
+if TYPE_CHECKING:
+    import subprocess
 
 __all__ = ["end", "watch"]
 
@@ -31,6 +33,8 @@ _started: dict[guests.Attempt, list[subprocess.Popen[Any]]] = {}
 @functools.cache
 def watch() -> None:
     """From now on, note which guest or inner task starts a program."""
+    import subprocess
+
     plain = subprocess.Popen.__init__
 
     @functools.wraps(plain)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 from typing import Final, NamedTuple
 
 #: The end of the log that an error quotes: enough for a traceback.
@@ -52,17 +51,18 @@ def events(lines: Iterable[str]) -> Iterator[Event]:
     return filter(None, map(_event, lines))
 
 
-def last_lines(log: Path) -> list[str]:
+def last_lines(log: str) -> list[str]:
     """The whole lines at the end of the log; none if it cannot be read."""
     try:
-        content = log.read_bytes()
+        with open(log, "rb") as file:
+            content = file.read()
     except OSError:
         return []
     start = content.rfind(b"\n", 0, -_TAIL_BYTES) + 1
     return content[start:].decode(errors="replace").split("\n")
 
 
-def tail(log: Path) -> str:
+def tail(log: str) -> str:
     """The end of the log, for people."""
     lines = (event.text() if (event := _event(line)) else line for line in last_lines(log))
     return "\n".join(lines)[-_TAIL_BYTES:].strip()

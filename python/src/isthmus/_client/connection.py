@@ -11,7 +11,7 @@ import sys
 import weakref
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import cloudpickle
 
@@ -34,7 +34,6 @@ from .._tasks.task import TaskFunction, TaskMethod
 from .._tasks.ties.functions import ORDINARY, find, resolved
 from .._tasks.ties.values import Tie
 from .._transport.addresses import check_address, is_own_cluster, needs_keys, search_at
-from .._transport.keys import Keys
 from .._values.outcomes import surveyors
 from ..future import Future
 from ..options import TaskOptions
@@ -43,6 +42,9 @@ from .arguments import Durability
 from .embedded import Cluster
 from .hello import introduction
 from .initializer import of_running_task, set_up
+
+if TYPE_CHECKING:
+    from .._transport.keys import Keys
 
 
 class Settings(NamedTuple):

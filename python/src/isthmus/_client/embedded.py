@@ -7,7 +7,6 @@ the child stops immediately with everything that it started.
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import fcntl
 import functools
 import json
@@ -25,7 +24,6 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator, Sequence
-from pathlib import Path
 from typing import IO, Final
 
 from isthmus_bridge.runtime import finalization
@@ -43,7 +41,7 @@ _UNCLEAN_END: Final = "an executor did not end cleanly"
 _PIDFD_OPEN: Final = 434
 
 
-def find_binary() -> Path:
+def find_binary() -> str:
     """The path of the executable `isthmus`: from ISTHMUS_BINARY, else in this package, else on PATH.
 
     A checkout without an optimised build uses `isthmus-local` of the quick build.
@@ -52,19 +50,20 @@ def find_binary() -> Path:
     if named:
         if not os.access(named, os.X_OK):
             raise ClusterError(f"ISTHMUS_BINARY names {named}, which is not an executable file")
-        return Path(named)
-    packaged = Path(__file__).parent.with_name("bin") / "isthmus"
+        return named
+    packaged = os.path.join(os.path.dirname(os.path.dirname(__file__)), "bin/isthmus")
     if os.access(packaged, os.X_OK):
         return packaged
     # In an editable install, this is a link into the build.
-    if packaged.is_symlink():
+    if os.path.islink(packaged):
         # Only this link is followed, because `.build/release` is a link to a deeper folder.
-        quick = (packaged.parent / packaged.readlink()).parent.with_name("quick") / "debug/isthmus-local"
+        release = os.path.dirname(os.path.join(os.path.dirname(packaged), os.readlink(packaged)))
+        quick = os.path.join(os.path.dirname(release), "quick/debug/isthmus-local")
         if os.access(quick, os.X_OK):
-            return quick.resolve()
+            return os.path.realpath(quick)
     on_path = shutil.which("isthmus")
     if on_path and not _is_own_script(on_path):
-        return Path(on_path)
+        return on_path
     raise ClusterError(
         "the executable `isthmus` is missing, so this installation can only connect to a cluster: "
         'Client("tcp://HOST:PORT", keys=...). To start one, which needs Linux, run `make build` in the '
@@ -80,16 +79,16 @@ def _announce_quick_build() -> None:
 
 def _is_own_script(path: str) -> bool:
     """This package's console script would search for the executable in the same way."""
-    if Path(path).resolve() == Path(sys.prefix, "bin", "isthmus").resolve():
+    if os.path.realpath(path) == os.path.realpath(os.path.join(sys.prefix, "bin/isthmus")):
         return True
     # After `pip install --user` it is elsewhere, and names this Python.
     with contextlib.suppress(OSError), open(path, "rb") as file:
-        start = b"#!" + os.fsencode(Path(sys.executable).with_name("python"))
+        start = b"#!" + os.fsencode(os.path.join(os.path.dirname(sys.executable), "python"))
         return file.read(len(start)) == start
     return False
 
 
-def base_directory() -> Path:
+def base_directory() -> str:
     """The folder that contains the folders of this user's clusters.
 
     `ClusterFolder` in the Swift code has the same rule, so that `isthmus status` finds these clusters.
@@ -97,29 +96,29 @@ def base_directory() -> Path:
     longest = limits.SOCKET_PATH_BYTES_MAX - len("/embedded-01234567/scheduler.ipc")
     runtime = os.environ.get("XDG_RUNTIME_DIR")
     if runtime:
-        base = Path(runtime) / "isthmus"
+        base = os.path.join(runtime, "isthmus")
         if len(os.fsencode(base)) <= longest and os.access(os.path.join(runtime, ""), os.W_OK):
             return base
-    return Path(f"/tmp/isthmus-{os.getuid()}")
+    return f"/tmp/isthmus-{os.getuid()}"
 
 
-def make_directory() -> Path:
+def make_directory() -> str:
     """Create a private folder for one cluster."""
     base = base_directory()
     try:
-        base.mkdir(mode=0o700, parents=True, exist_ok=True)
-        owner = base.stat()
+        os.makedirs(base, mode=0o700, exist_ok=True)
+        owner = os.stat(base)
         if owner.st_uid != os.getuid() or owner.st_mode & 0o077:
             raise ClusterError(f"{base} must belong to you and to nobody else: `chmod 700 {base}`")
         sweep(base)
-        directory = base / f"embedded-{os.urandom(4).hex()}"
-        directory.mkdir(mode=0o700)
+        directory = f"{base}/embedded-{os.urandom(4).hex()}"
+        os.mkdir(directory, mode=0o700)
     except OSError as error:
         raise ClusterError(f"no folder for the sockets of a cluster: {error}") from None
     return directory
 
 
-def sweep(base: Path) -> None:
+def sweep(base: str) -> None:
     """Remove the folders of clusters whose client was killed and whose process has ended.
 
     A running `isthmus up` holds a lock on its log and, once it listens, on the lock file of its socket.
@@ -131,7 +130,7 @@ def sweep(base: Path) -> None:
                 return
             if entry.name.startswith("embedded-") and entry.is_dir(follow_symlinks=False):
                 try:
-                    if _is_abandoned(Path(entry.path)):
+                    if _is_abandoned(entry.path):
                         shutil.rmtree(entry.path, ignore_errors=True)
                         removed += 1
                 except OSError:
@@ -139,15 +138,15 @@ def sweep(base: Path) -> None:
                     continue
 
 
-def _is_abandoned(directory: Path) -> bool:
-    found = directory.lstat()
+def _is_abandoned(directory: str) -> bool:
+    found = os.lstat(directory)
     # A new folder exists for a moment before any file in it is locked.
     if found.st_uid != os.getuid() or time.time() - found.st_mtime < limits.START_SECONDS:
         return False
-    return not any(_is_locked(directory / name) for name in ("log", "scheduler.ipc.lock"))
+    return not any(_is_locked(f"{directory}/{name}") for name in ("log", "scheduler.ipc.lock"))
 
 
-def _is_locked(path: Path) -> bool:
+def _is_locked(path: str) -> bool:
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
     except FileNotFoundError:
@@ -220,14 +219,14 @@ class Cluster:
         self._dropped = ""
         binary = find_binary()
         # Whoever names the executable knows which one it is.
-        if binary.name == "isthmus-local" and not os.environ.get("ISTHMUS_BINARY"):
+        if os.path.basename(binary) == "isthmus-local" and not os.environ.get("ISTHMUS_BINARY"):
             _announce_quick_build()
         self.directory = make_directory()
-        self.log = self.directory / "log"
+        self.log = f"{self.directory}/log"
         #: The working directory of its tasks, if they run on this machine.
         self.folder = working_directory() if on is None else None
         self._is_hosted, self._stopped = on is not None, threading.Event()
-        command = [str(binary), "up", "--embedded", "--log-format=json", "--directory", str(self.directory)]
+        command = [binary, "up", "--embedded", "--log-format=json", "--directory", self.directory]
         #: Unless it is given, the cluster chooses it and says so when it is ready.
         self.slots = slots
         #: Whether all its tasks run on this machine.
@@ -257,7 +256,7 @@ class Cluster:
         # Our `sitecustomize` would take the processes of a driver's own cluster for those of the driver.
         environment.pop("ISTHMUS_DRIVER_NOTES", None)
         try:
-            with self.log.open("wb") as log:
+            with open(self.log, "wb") as log:
                 # The child inherits the lock with the file, so the lock is released when the child ends.
                 fcntl.flock(log, fcntl.LOCK_EX)
                 # A new session, so that Ctrl-C on the terminal reaches only this process.
@@ -395,7 +394,7 @@ class Cluster:
 
     def _repeat_unclean_ends(self) -> None:
         """The user does not see the cluster's own log."""
-        with contextlib.suppress(OSError), self.log.open(errors="replace") as log:
+        with contextlib.suppress(OSError), open(self.log, errors="replace") as log:
             for event in cluster_log.events(log):
                 if event.message == _UNCLEAN_END:
                     logging.getLogger("isthmus").warning("%s: %s", event.message, event.fields["why"])
@@ -455,6 +454,8 @@ def fail_for_losses(others: Sequence[str]) -> None:
     for loss in losses:
         logging.getLogger("isthmus").error("%s", loss)
     if losses:
+        import ctypes
+
         # Python ignores an exception or an exit from its exit handlers. This runs after all of them.
         libc = ctypes.CDLL(None)
         libc["__cxa_atexit"](libc["_exit"], ctypes.c_void_p(1), None)
@@ -463,6 +464,8 @@ def fail_for_losses(others: Sequence[str]) -> None:
 
 def _open_process(pid: int) -> int:
     """A descriptor that becomes readable when the process ends. Raises `OSError`."""
+    import ctypes
+
     # A Python that was built for old systems, such as that of conda-forge, has no `os.pidfd_open`.
     syscall = ctypes.CDLL(None, use_errno=True).syscall
     descriptor: int = syscall(ctypes.c_long(_PIDFD_OPEN), ctypes.c_long(pid), ctypes.c_long(0))

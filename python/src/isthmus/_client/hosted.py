@@ -6,7 +6,6 @@ import logging
 import re
 import threading
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 from .._base import limits
@@ -42,10 +41,10 @@ def on_host(options: Mapping[str, Any], host: str | None) -> dict[str, Any]:
     return {**options, **dict.fromkeys(choice), **({"backend": "native"} if choice.get("backend") else {})}
 
 
-def repeat_warnings(log: Path, stopped: threading.Event) -> None:
+def repeat_warnings(log: str, stopped: threading.Event) -> None:
     """Log why nodes do not come, since the user does not see the cluster's own log."""
     try:
-        file = log.open(errors="replace")
+        file = open(log, errors="replace")
     except FileNotFoundError:
         return
     with file:

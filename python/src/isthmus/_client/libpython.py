@@ -10,12 +10,11 @@ import contextlib
 import os
 import sys
 import sysconfig
-from pathlib import Path
 
 from isthmus_bridge.executors.suitability import is_supported_version
 
 
-def link_into(directory: Path) -> None:
+def link_into(directory: str) -> None:
     """Link the library that the cluster would try first, unless a new `sys.executable` may differ."""
     folder, name, is_free_threaded = sysconfig.get_config_vars("LIBDIR", "INSTSONAME", "Py_GIL_DISABLED")
     if sys.implementation.name != "cpython" or is_free_threaded or not folder or ".so" not in (name or ""):
@@ -30,4 +29,4 @@ def link_into(directory: Path) -> None:
     with contextlib.suppress(OSError):
         # The environment may have been made anew, with another Python, while this program ran.
         if os.path.samefile("/proc/self/exe", sys.executable) and os.path.exists(library):
-            (directory / "libpython").symlink_to(library)
+            os.symlink(library, f"{directory}/libpython")

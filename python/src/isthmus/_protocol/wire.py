@@ -9,7 +9,6 @@ Functions that encode return a part of a frame. Functions that decode check ever
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -165,8 +164,7 @@ class Payload(NamedTuple):
     buffers: Sequence[Bytes]
 
 
-@dataclass(frozen=True)
-class OutcomeHead:
+class OutcomeHead(NamedTuple):
     """The fixed part of an outcome, and its detail."""
 
     session: int
@@ -185,6 +183,8 @@ class OutcomeHead:
     estimate_microseconds: int
     #: From the first part; None if it is not known.
     cpu_microseconds: int | None = None
+    #: The summary of an outcome that may have a code. It is decoded only if somebody asks for the code.
+    summary: Payload | None = None
 
 
 def encode_handshake(

@@ -6,7 +6,6 @@ import os
 import re
 from collections.abc import Sequence
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from .._base import limits
@@ -80,15 +79,16 @@ def search_at(addresses: str, keys: Keys | None = None) -> Search:
     channels = [_channel_to(address, keys) for address in split(addresses)]
     path = os.environ.get("ISTHMUS_SCHEDULER_LIST")
     if path and addresses == os.environ.get("ISTHMUS_SCHEDULER"):
-        return Search(channels, partial(_channels_of_worker, Path(path), keys))
+        return Search(channels, partial(_channels_of_worker, path, keys))
     return Search(channels)
 
 
-def _channels_of_worker(path: Path, keys: Keys | None, known: str) -> list[Channel]:
+def _channels_of_worker(path: str, keys: Keys | None, known: str) -> list[Channel]:
     """Channels to the schedulers that this process's worker has learnt by gossip, unless they are known."""
     try:
-        # The worker appends a line for each change, and may be in the middle of one.
-        latest = path.read_text().split("\n")[-2]
+        with open(path) as file:
+            # The worker appends a line for each change, and may be in the middle of one.
+            latest = file.read().split("\n")[-2]
     except (OSError, IndexError):
         return []
     return [] if latest == known else [_channel_to(address, keys) for address in split(latest)]

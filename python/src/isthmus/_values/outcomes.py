@@ -5,7 +5,7 @@ from __future__ import annotations
 import pickle
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import CancelledError, process
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, Final, Literal, NamedTuple
 
 from isthmus_bridge.runtime.guests import WARNING, warn_once
@@ -98,13 +98,6 @@ class RawOutcome(NamedTuple):
     attachments: Sequence[wire.Bytes]
 
 
-@dataclass(frozen=True)
-class _CodedHead(wire.OutcomeHead):
-    """The head of an outcome with its summary, which is decoded only if somebody asks for the code."""
-
-    summary: wire.Payload | None = None
-
-
 class Details(NamedTuple):
     """The part of a raw outcome that is kept after its value has been read."""
 
@@ -147,7 +140,7 @@ def decode(raw: RawOutcome) -> tuple[Details, list[tuple[int, wire.Payload]]]:
     head, offset = wire.decode_outcome_head(raw.body, 0)
     parts = wire.decode_parts(raw.body, offset, head.parts, raw.attachments)
     if head.reason in _REASONS_WITH_CODES:
-        head = _CodedHead(**vars(head), summary=_part(parts, wire.PART_SUMMARY))
+        head = head._replace(summary=_part(parts, wire.PART_SUMMARY))
     output = Output(
         stdout=_text(parts, wire.PART_STDOUT),
         stderr=_text(parts, wire.PART_STDERR),
@@ -164,7 +157,7 @@ def head_of(raw: RawOutcome) -> wire.OutcomeHead:
 
 def code_of(head: wire.OutcomeHead) -> str:
     """The code of an outcome whose head is from `decode` or `head_of`; empty if it has none."""
-    return str(_facts_in(head.summary).get("code", "")) if isinstance(head, _CodedHead) else ""
+    return str(_facts_in(head.summary).get("code", ""))
 
 
 def is_name_taken(error: errors.TaskRefused) -> bool:
@@ -411,10 +404,8 @@ def _dependency_failed(
     status, reason = facts.get("status", -1), facts.get("reason", -1)
     if status in range(len(wire.STATUSES)) and reason in range(len(wire.REASONS)):
         detail = str(facts.get("detail") or head.detail)
-        first = replace(head, status=status, reason=reason, detail=detail)
-        if isinstance(first, _CodedHead):
-            # The code is about the dependent task.
-            first = replace(first, summary=None)
+        # The code in the summary is about the dependent task.
+        first = head._replace(status=status, reason=reason, detail=detail, summary=None)
         made.__cause__ = _exception(first, payload, parts, str(facts.get("task", "")), None)
     return made
 

@@ -13,7 +13,7 @@ import stat
 import sys
 import types
 from collections.abc import Iterator, Sequence
-from pathlib import PurePath
+from itertools import accumulate
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from isthmus_bridge.runtime.shipping.folders import File
@@ -73,8 +73,8 @@ class Selection(str):
         if _matching(name, self._exclude):
             return False
         # A hidden folder is sent with all that it contains.
-        above = [str(one) for one in PurePath(name).parents[:-1]]
-        found = {pattern for one in (name, *above) for pattern in _matching(one, self._include)}
+        with_folders = accumulate(name.split("/"), os.path.join)
+        found = {pattern for one in with_folders for pattern in _matching(one, self._include)}
         self._used |= found
         is_hidden = not is_usual and os.path.basename(name).startswith(".")
         if is_hidden and not found and not _matching(name, _OF_TOOLS):
