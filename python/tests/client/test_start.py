@@ -15,6 +15,9 @@ FOR_FEATURES = [
     "isthmus_bridge.values.neutral",
 ]
 
+#: Each module delays every program by about 0.2 ms. Import a feature where it is first used.
+OWN_MODULES_MAX = 200
+
 #: Calls `during_import` of the program when the first client begins to import the engine.
 HOOK = """
 import sys
@@ -47,6 +50,29 @@ def test_a_cluster_starts_before_the_engine_is_imported_and_features_wait_for_th
         print([name for name in {FOR_A_SESSION + FOR_FEATURES} if name in sys.modules])
     """
     assert printed(script) == ["[]", "1", str(FOR_A_SESSION)]
+
+
+def test_an_ordinary_script_its_executor_and_an_actor_load_nothing_that_they_do_not_use() -> None:
+    script = """
+        import sys
+        before = set(sys.modules)
+        import isthmus
+        def loaded(*names):
+            return [name for name in names if name in sys.modules and name not in before]
+        class Counter:
+            pass
+        unused = "asyncio", "decimal", "pathlib", "ssl", "zmq"
+        with isthmus.Client(slots=1) as client:
+            for _ in range(3):
+                found = client.submit(loaded, *unused, "ctypes", "isthmus", "json", "socket", "subprocess")
+            print(found.result(40), loaded(*unused, "hashlib", "isthmus._session.threads.blocking"))
+            print(sum(name.startswith("isthmus") for name in sys.modules))
+            client.actor(Counter).close()
+            print(loaded(*unused))
+    """
+    of_tasks, count, of_actor = printed(script)
+    assert (of_tasks, of_actor) == ("[] []", "[]")
+    assert int(count) <= OWN_MODULES_MAX
 
 
 def test_a_python_is_asked_for_its_library_only_if_it_is_not_the_running_one(tmp_path: Path) -> None:

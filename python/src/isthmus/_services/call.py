@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import sys
 import threading
 from collections import deque
@@ -380,6 +379,8 @@ def wait_for_confirmation(engine: Engine, awaited: Awaited, timeout: float | Non
 
 async def wait_async(awaited: Reply, timeout: float | None, *, lends: bool) -> bool:
     """Like `Engine.wait_for`, without blocking the event loop."""
+    import asyncio
+
     call: Call[Any] = awaited.future
     loop = asyncio.get_running_loop()
     woken = asyncio.Event()

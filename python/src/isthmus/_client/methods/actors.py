@@ -82,12 +82,13 @@ def actor(
 
     from ..._actors.creation import Settings
     from ..._actors.handle import Actor
-    from ..._actors.serving import UNORDERED
 
     settings = Settings(name, restarts, concurrency, detached, repeat_calls, get_if_exists)
     recipe = recipe_of(self, cls, settings)
     recipe.check_keywords(settings.given(), args)
     if ordered is not _NOT_GIVEN:
+        from ..._actors.serving import UNORDERED
+
         # Constructors got this keyword before it was a setting.
         if ordered is not UNORDERED and recipe.takes_keyword("ordered"):
             kwargs["ordered"] = ordered

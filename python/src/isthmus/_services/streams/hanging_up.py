@@ -5,15 +5,17 @@ Their response, and the stream with it, stays in a reference cycle with the exce
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import time
 import weakref
 from concurrent.futures import CancelledError
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from ..._session.threads.waiting import running_loop
 from . import limits
+
+if TYPE_CHECKING:
+    import asyncio
 
 
 class Read(Protocol):
@@ -34,6 +36,8 @@ _loops: Final[weakref.WeakKeyDictionary[asyncio.Task[Any], weakref.WeakSet[Read]
 
 def loop_begins(reader: Read) -> None:
     """Stop the stream if the current asyncio task is cancelled or fails, unless another one loops on."""
+    import asyncio
+
     task = None if running_loop() is None else asyncio.current_task()
     reader.looper = id(task)
     if task is None:

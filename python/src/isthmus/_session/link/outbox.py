@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from _blake2 import blake2b
 from collections import deque
 from collections.abc import Callable, Sequence
-from hashlib import blake2b
 from typing import NamedTuple
 
 from ..._base import limits

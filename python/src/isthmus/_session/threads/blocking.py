@@ -68,6 +68,14 @@ class BlockedTask:
         guests.wakers.append(self.wake)
         engine.when_closed(lambda: guests.wakers.remove(self.wake))
 
+    def noted_waiters(self, waiters: list[Any]) -> Waiters:
+        """See `Owner`."""
+        return Waiters(waiters, self)
+
+    def noted_await(self, loop: asyncio.AbstractEventLoop) -> AsyncWait:
+        """See `Owner`."""
+        return AsyncWait(self, loop)
+
     def enter(self, awaited: int = 0, *, runs: bool = False) -> None:
         """A wait begins, for the task with this sequence number, if it is not 0.
 

@@ -16,9 +16,10 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..._base import limits
+from ..._base.locks import importing
 from ..._protocol import wire
 from ..._transport.search import Search
 from ...errors import ClusterError, ForkedClientError
@@ -29,7 +30,6 @@ from ..link import authkey
 from ..link.link import Link
 from ..link.outage import Outage, Timeout
 from ..task_table import Callbacks
-from .blocking import AsyncWait, BlockedTask, Waiters
 from .cancelling import Cancelling
 from .closing import Closing
 from .hosts import Hosts
@@ -37,6 +37,9 @@ from .lead import Lead, Poller
 from .subtasks import Feed, running_attempt
 from .waiting import Condition
 from .waker import CLOSED, Waker
+
+if TYPE_CHECKING:
+    from .blocking import AsyncWait, BlockedTask
 
 _monotonic = time.monotonic
 _logger = logging.getLogger("isthmus")
@@ -114,6 +117,8 @@ class Engine:
                 raise self.ledger.refusal
         running = running_attempt()
         if running is not None:
+            with importing:
+                from .blocking import BlockedTask
             self.blocked = BlockedTask(running, self)
             atexit.register(self._leave)
             self.when_closed(partial(atexit.unregister, self._leave))
@@ -227,11 +232,11 @@ class Engine:
 
     def noted_waiters(self, waiters: list[Any]) -> list[Any]:
         """See `Owner`."""
-        return waiters if self.blocked is None else Waiters(waiters, self.blocked)
+        return waiters if self.blocked is None else self.blocked.noted_waiters(waiters)
 
     def noted_await(self, loop: Any) -> AsyncWait | None:
         """See `Owner`."""
-        return None if self.blocked is None else AsyncWait(self.blocked, loop)
+        return None if self.blocked is None else self.blocked.noted_await(loop)
 
     def _leader_stopped(self) -> None:
         if self._napping or self.lead.followers or self._callbacks:
