@@ -44,7 +44,7 @@ def on_host(options: Mapping[str, Any], host: str | None) -> dict[str, Any]:
 def repeat_warnings(log: str, stopped: threading.Event) -> None:
     """Log why nodes do not come, since the user does not see the cluster's own log."""
     try:
-        file = open(log, errors="replace")
+        file = open(log, errors="replace")  # noqa: SIM115 - the block below closes it
     except FileNotFoundError:
         return
     with file:
