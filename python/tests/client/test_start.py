@@ -62,9 +62,13 @@ def test_an_ordinary_script_its_executor_and_an_actor_load_nothing_that_they_do_
         class Counter:
             pass
         unused = "asyncio", "decimal", "pathlib", "ssl", "zmq"
+        of_client = ["ctypes", "isthmus", "json", "socket"]
+        # In Python 3.10, cloudpickle imports it through `platform`.
+        if sys.version_info >= (3, 11):
+            of_client.append("subprocess")
         with isthmus.Client(slots=1) as client:
             for _ in range(3):
-                found = client.submit(loaded, *unused, "ctypes", "isthmus", "json", "socket", "subprocess")
+                found = client.submit(loaded, *unused, *of_client)
             print(found.result(40), loaded(*unused, "hashlib", "isthmus._session.threads.blocking"))
             print(sum(name.startswith("isthmus") for name in sys.modules))
             client.actor(Counter).close()
