@@ -14,7 +14,7 @@ from unittest import mock
 
 import pytest
 
-from isthmus_bridge.pickles import by_value
+from isthmus_bridge.pickles import by_value, namespaces
 from isthmus_bridge.pickles.marks import mark
 from isthmus_bridge.tasks.calls import PICKLE, Functions, load_arguments
 from isthmus_bridge.tasks.setup import Setups
@@ -57,6 +57,8 @@ class Program:
 
     def call(self, function: str | int, *args: Any) -> Any:
         number = self.define(function) if isinstance(function, str) else function
+        if namespaces.has_assigned():
+            assert self.functions.start_over()
         return self.functions.load(self.session, number)(*args)
 
     def pass_to(self, function: str | int, *names: str) -> Any:
@@ -254,11 +256,12 @@ def test_a_class_that_two_sessions_use(program: Program) -> None:
     program.session = own
 
 
-def test_changes_of_classes_by_tasks_stay_until_the_client_changes_them(program: Program) -> None:
+def test_a_number_that_a_task_assigns_to_a_class_ends_with_the_task(program: Program) -> None:
     program.run("class Counter: total = 0\ndef count():\n    Counter.total += 1\n    return Counter.total")
-    assert [program.call("count") for _ in range(3)] == [1, 2, 3]
+    first = program.define("count")
     program.run("Counter.total = 10")
-    assert [program.call("count") for _ in range(2)] == [11, 12]
+    second = program.define("count")
+    assert [program.call(number) for number in (first, first, second, second, first)] == [1, 1, 11, 11, 1]
 
 
 def test_identical_functions_of_two_modules(program: Program) -> None:

@@ -37,7 +37,7 @@ from isthmus_bridge.executors.work import (
     THREAD_HOST,
     Work,
 )
-from isthmus_bridge.pickles.namespaces import loading
+from isthmus_bridge.pickles.namespaces import constants, has_assigned, loading
 from isthmus_bridge.runtime import finalization, guests, imports, output, task_end
 from isthmus_bridge.runtime.shipping.sessions import tenants
 from isthmus_bridge.tasks import calls, endings, results
@@ -129,6 +129,8 @@ class Executor:
         rest: Any
         while True:
             work = payload = rest = call = args = kwargs = value = None
+            if constants and self._actor_of is None and has_assigned() and not self._functions.start_over():
+                self._leave(finalization.ENDING + "a task has assigned to a global number or string")
             work = next_work()
             if work is None:
                 return

@@ -10,12 +10,14 @@ from __future__ import annotations
 import functools
 import types
 import weakref
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.pickles.marks import Same, data_mark, leaf_mark, mark
-from isthmus_bridge.pickles.namespaces import ABSENT, loading, when_forgotten
-from isthmus_bridge.runtime import finalization
+from isthmus_bridge.pickles.namespaces import ABSENT, class_spaces, loading, when_forgotten
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
 
 __all__ = ["fill"]
 
@@ -32,6 +34,12 @@ class _Attributes:
     def __init__(self, owner: type) -> None:
         self._owner = weakref.ref(owner)
         self.given: dict[str, object] = {}
+
+    @property
+    def values(self) -> Mapping[str, Any]:
+        """The attributes of the class; none if it no longer exists."""
+        owner = self._owner()
+        return {} if owner is None else vars(owner)
 
     def begin(self, name: str, value: Any) -> None:
         """Set the value; the existing one is older."""
@@ -82,14 +90,9 @@ def _delete(owner: Any, name: str) -> None:
         type.__delattr__(owner, name)
 
 
-_known: weakref.WeakKeyDictionary[type, _Attributes] = weakref.WeakKeyDictionary()
-# The marks of methods refer to the script's globals.
-finalization.tables.append(_known)
-
-
 def _forget_session(session: int) -> None:
     """The marks of its methods would keep its globals, and those keep its classes."""
-    for space in list(_known.values()):
+    for space in list(class_spaces.values()):
         for name, given in space.given.items():
             if type(given) is tuple and given[0] == session:
                 space.given[name] = object()
@@ -110,9 +113,9 @@ def fill(
     values = {} if bases is None else {_BASES: bases}
     values |= attributes
     values |= {f"{member}.{name}": value for member, own in members.items() for name, value in own.items()}
-    space = _known.get(kind)
+    space = class_spaces.get(kind)
     if space is None:
-        space = _known[kind] = _Attributes(kind)
+        space = class_spaces[kind] = _Attributes(kind)
     names, session = frozenset(values), loading.session
     if session is None:
         space.put(_NAMES, names)

@@ -38,6 +38,7 @@ class _Target:
 
     def __init__(self, wrapper: Any, target: Any) -> None:
         self.given: dict[str, object] = {}
+        self.values: dict[str, Any] = {}
         self._wrapper, self._target = wrapper, target
 
     def begin(self, name: str, value: Any) -> None:  # noqa: ARG002

@@ -12,8 +12,10 @@ stores a mark of the value that the client sent last (see `marks`):
 - If the new value has the same mark, the client has not changed it, and the value in the executor stays.
 - If the mark differs, the client has changed or deleted the value, and this change is applied.
 
-Nothing shows that the client has assigned the same number or string again. So an executor gives such a name
-the client's value before each task, unless an initializer has changed it; see `restore_constants`.
+Nothing shows that the client has assigned the same number or string again. So what a task assigns to such a
+name must not reach the next task. Other values may depend on it, as a list does on the flag that says it has
+been filled. Therefore all changes by tasks are dropped together, and the next task finds the values of a new
+executor; see `Functions.start_over`. Names that an initializer uses are exempt, because it runs only once.
 
 If values of a function were replaced in the meantime, `tasks.calls.Functions` parks the function and restores
 the values before the next call. A function therefore always sees the values of its submission.
@@ -28,6 +30,8 @@ import functools
 import gc
 import threading
 import types
+import weakref
+from operator import is_
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
@@ -35,7 +39,7 @@ from isthmus_bridge.base.limits import SPACES_KEPT_MAX
 from isthmus_bridge.runtime import finalization
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
 
 __all__ = [
     "ABSENT",
@@ -43,7 +47,12 @@ __all__ = [
     "Namespace",
     "Space",
     "apply",
+    "class_spaces",
+    "constants",
+    "drop_changes",
     "forget_session",
+    "has_assigned",
+    "keep",
     "loading",
     "make_function",
     "when_forgotten",
@@ -62,6 +71,10 @@ class Space(Protocol):
 
     given: dict[str, object]
     """For each name, the mark of the value that the client sent last."""
+
+    @property
+    def values(self) -> Mapping[str, Any]:
+        """The present values."""
 
     def begin(self, name: str, value: Any) -> None:
         """The client has sent this name for the first time."""
@@ -186,7 +199,13 @@ _namespaces: dict[tuple[int, str | int], Namespace] = {}
 
 Globals without a module have a number instead of a name. They are ordered by their last use.
 """
-finalization.tables.append(_namespaces)
+constants: Final[dict[Space, dict[str, Any]]] = {}
+"""The numbers and strings that clients have sent. None is not among them: it stands for a cache to fill."""
+_CONSTANT: Final = frozenset({bool, int, float, complex, str, bytes})
+_of_initializers: Final[dict[Space, set[str]]] = {}
+class_spaces: Final[weakref.WeakKeyDictionary[type, Any]] = weakref.WeakKeyDictionary()
+"""The space of each class; see `attributes`. The marks of methods refer to the script's globals."""
+finalization.tables.extend((_namespaces, constants, _of_initializers, class_spaces))
 when_forgotten: Final[list[Callable[[int], None]]] = []
 """Each is called with a session that has ended."""
 
@@ -204,9 +223,15 @@ def _shared(session: int, space: str | int, base: dict[str, Any]) -> Namespace:
         found = Namespace(dict(base))
         others = [one for one in _namespaces if one[0] == session and isinstance(one[1], int)]
         if len(others) >= SPACES_KEPT_MAX:
-            del _namespaces[others[0]]
+            _drop(others[0])
     _namespaces[key] = found
     return found
+
+
+def _drop(key: tuple[int, str | int]) -> None:
+    namespace = _namespaces.pop(key)
+    constants.pop(namespace, None)
+    _of_initializers.pop(namespace, None)
 
 
 def forget_session(session: int) -> None:
@@ -219,7 +244,7 @@ def forget_session(session: int) -> None:
     for action in when_forgotten:
         action(session)
     for key in keys:
-        del _namespaces[key]
+        _drop(key)
     if collects:
         gc.collect()
 
@@ -247,7 +272,44 @@ def apply(captures: list[Capture]) -> set[Slot]:
         else:
             space.put(name, value)
             replaced.add((space, name))
+        # Names such as `__doc__` belong to Python.
+        if type(value) in _CONSTANT and not name.endswith("__") and not _is_kept(space, name):
+            constants.setdefault(space, {})[name] = space.values.get(name)
+        elif space in constants:
+            constants[space].pop(name, None)
     return replaced
+
+
+def _is_kept(space: Space, name: str) -> bool:
+    return name in _of_initializers.get(space, ())
+
+
+def keep(captures: list[Capture]) -> None:
+    """An initializer uses these names, so only a change by the client replaces their values."""
+    for space, name, _, _ in captures:
+        _of_initializers.setdefault(space, set()).add(name)
+        constants.get(space, {}).pop(name, None)
+
+
+def has_assigned() -> bool:
+    """Whether a task has assigned to one of the `constants`. This runs after each task."""
+    for space, sent in list(constants.items()):
+        values = space.values
+        if not values:
+            # The class no longer exists.
+            del constants[space]
+        elif not all(map(is_, map(values.get, sent), sent.values())):
+            return True
+    return False
+
+
+def drop_changes() -> None:
+    """Let the values that arrive next replace the present ones, which threads of tasks may still be using."""
+    constants.clear()
+    for space in (*_namespaces.values(), *class_spaces.values()):
+        for name in space.given:
+            if not _is_kept(space, name):
+                space.given[name] = object()
 
 
 def make_function(

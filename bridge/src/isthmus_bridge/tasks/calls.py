@@ -233,6 +233,23 @@ class Functions:
         self._park(namespaces.apply(captures))
         return captures
 
+    def share_with_initializer(self, session: int, function: int) -> None:
+        """Like `share`, for the arguments of this initializer. What it does to its globals lasts."""
+        namespaces.keep([*self.share(), *self._captures.get((session, function), ())])
+
+    def start_over(self) -> bool:
+        """Let later tasks find the values that clients have sent, without the changes by earlier tasks.
+
+        Returns false if that takes a new process: large arrays use the memory of their definition, so
+        loading it again would not undo a write to them.
+        """
+        if any(not memoryview(one).readonly for key in self._captures for one in self._definitions[key][2]):
+            return False
+        namespaces.drop_changes()
+        for key in list(self._captures):
+            self.define(*key, self._definitions[key])
+        return True
+
     def drop_found(self) -> None:
         """Drop the globals that arrived with something that could not be loaded."""
         self._park(loading.reset())

@@ -39,7 +39,7 @@ def inherit(session: int, definition: Payload, arguments: Payload) -> None:
     functions.define(session, 1, definition)
     call = functions.load(session, 1)
     _, args, kwargs = load_arguments(session, arguments, (), with_callable=False)
-    functions.share()
+    functions.share_with_initializer(session, 1)
     call(*args, **kwargs)
 
 
@@ -69,7 +69,7 @@ class Setups:
             call: Callable[..., object] | None
             loaded = self._functions.load(session, function) if function else None
             call, args, kwargs = load_arguments(session, arguments, (), with_callable=function == 0)
-            self._functions.share()
+            self._functions.share_with_initializer(session, function)
             call = call or loaded
             assert call is not None, "arguments without a callable name a function"
             is_own = call is authkey.use or call is client_program.describe or is_shipment(arguments)
