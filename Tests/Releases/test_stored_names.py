@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
+import pickle
 import subprocess
 import sys
 
 import pickled_names
 import pytest
+from stored_kit import STORED
 
 
 def test_each_stored_name_resolves() -> None:
     problems = {row: pickled_names.problem(row) for row in pickled_names.ROWS.read_text().splitlines()}
     assert problems
     assert [f"{row}: {problem}" for row, problem in problems.items() if problem] == []
+
+
+def test_a_result_whose_classes_precede_its_objects() -> None:
+    first, second = pickle.loads((STORED / "result-with-classes-1.pickle").read_bytes())
+    assert (type(first).__name__, first.number, second.number, second.unit) == ("StoredWeight", 1, 2, "kg")
+    assert type(first) is type(second)
 
 
 @pytest.mark.parametrize("order", ["sorted", "reversed"])

@@ -20,9 +20,9 @@ from hypothesis import strategies as st
 
 from isthmus import Client
 from isthmus._base import limits
-from isthmus._values.pickling.captured import Watch
 from isthmus._values.pickling.packing import pack
 from isthmus_bridge.pickles import by_value
+from isthmus_bridge.pickles.captured import Watch
 
 #: A program whose `task` uses and returns everything that a function can capture.
 PROGRAM = """

@@ -35,6 +35,21 @@ the second. Builders leave some room, which is not worth a copy."""
 POLARS_SHARED_BYTES_MIN = 256 << 10
 """Polars reads a smaller frame faster from its own format than from Arrow."""
 
+WATCHED_ITEMS_MAX = 512
+"""A function sent by value is checked for changes if it captures at most this many objects.
+
+With more, it is faster to pickle it again.
+"""
+
+WATCHED_ITEMS_PER_CLASS = 2048
+"""Each class that is sent by value allows so many more, because a class is slow to pickle and to load."""
+
+RESULT_HEADS_MAX = 32
+"""Sets of classes whose pickle an executor keeps for its results. Each keeps its classes alive."""
+
+UNWATCHED_RESULTS_MAX = 64
+"""For classes that change constantly: results until an executor tries again to pickle them only once."""
+
 LAYOUTS_MAX = 64
 """Pickles of arrays and data frames that an executor recognises. Each has up to `INLINE_BYTES_MAX` bytes."""
 

@@ -27,7 +27,7 @@ MOVED = {
     "isthmus._memory": "isthmus._tasks.memory",
     "isthmus._netcdf": "isthmus._engines.dask.netcdf",
     "isthmus._outcomes": "isthmus._values.outcomes",
-    "isthmus._pickling.captured": "isthmus._values.pickling.captured",
+    "isthmus._pickling.captured": "isthmus_bridge.pickles.captured",
     "isthmus._pickling.handles": "isthmus._values.pickling.handles",
     "isthmus._progress": "isthmus._tasks.progress",
     "isthmus._redis_broker.connection": "isthmus._services.redis_broker.connection",

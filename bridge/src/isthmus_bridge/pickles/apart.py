@@ -7,6 +7,7 @@ pickle loads the inner ones, with functions of the standard library only, so any
 
 from __future__ import annotations
 
+import copyreg
 import io
 import pickle
 import sys
@@ -23,7 +24,7 @@ from isthmus_bridge.pickles.later import Later
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["Buffers", "Pickler", "Snapshots", "is_value"]
+__all__ = ["Buffers", "Pickler", "Snapshots", "is_record", "is_value"]
 
 #: Classes whose instances never change, by their top module. None is imported for this.
 _VALUES: Final = {
@@ -43,6 +44,19 @@ def is_value(kind: type) -> bool:
         # A record is a view of its array.
         return issubclass(kind, numpy.generic) and not issubclass(kind, numpy.void)
     return issubclass(kind, (Enum, type)) or kind.__name__ in _VALUES.get(module, ())
+
+
+def is_record(kind: Any) -> bool:
+    """Whether a new instance with the same `__dict__` is the same as one that was pickled and loaded."""
+    return (
+        by_value.has_usual_state(kind)
+        and kind.__dictoffset__ != 0
+        and kind.__getattribute__ is object.__getattribute__
+        and not copyreg._slotnames(kind)  # type: ignore[attr-defined]
+        and not any(isinstance(vars(one).get("__dict__"), property) for one in kind.__mro__)
+        and not hasattr(kind, "__del__")
+        and not hasattr(kind, "__getattr__")
+    )
 
 
 class Buffers:
@@ -85,7 +99,8 @@ class Pickler(by_value.Pickler):
     def __init__(self, file: io.BytesIO, buffers: Buffers) -> None:
         super().__init__(file, 5, buffer_callback=buffers.take)
         self._buffers = buffers
-        self._references: dict[int, tuple[Any, ...]] = {}
+        # By `id`. Pickle looks `getitem` up by its name.
+        self._references: dict[int, Any] = {id(getitem): NotImplemented}
 
     def is_shared(self, value: Any) -> bool:
         """Whether the outer pickle has this object, once for all inner ones."""
@@ -94,12 +109,10 @@ class Pickler(by_value.Pickler):
 
     def reducer_override(self, value: Any) -> Any:
         """See `pickle.Pickler`."""
-        if value is getitem:
-            return NotImplemented
         reference = self._references.get(id(value))
         if reference is not None:
             return reference
-        if not self.is_shared(value):
+        if type(value) in self._usual or not self.is_shared(value):
             return super().reducer_override(value)
         shared = self._buffers.shared
         reference = self._references[id(value)] = getitem, (self._buffers.marker, len(shared))

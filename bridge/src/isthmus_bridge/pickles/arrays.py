@@ -26,7 +26,16 @@ if TYPE_CHECKING:
 
     Reducers = dict[Any, Callable[[Any], Any]]
 
-__all__ = ["dumps", "more_reducers", "reducer_of", "reducers", "spread", "tensor_of", "writable_bytes_max"]
+__all__ = [
+    "dispatch_table",
+    "dumps",
+    "more_reducers",
+    "reducer_of",
+    "reducers",
+    "spread",
+    "tensor_of",
+    "writable_bytes_max",
+]
 
 more_reducers: Final[list[Callable[[], Reducers]]] = []
 """Functions that give reducers for other libraries. They are asked again after each import."""
@@ -86,6 +95,11 @@ def dumps(value: Any, buffer_callback: Callable[[pickle.PickleBuffer], Any]) -> 
     pickler.dispatch_table = _tables().all
     pickler.dump(value)
     return file.getvalue()
+
+
+def dispatch_table() -> Reducers:
+    """The reducers that `dumps` uses."""
+    return _registered if _imported.isdisjoint(_WITH_REDUCERS) else _tables().all
 
 
 def reducer_of() -> Callable[[type], Callable[[Any], Any] | None]:

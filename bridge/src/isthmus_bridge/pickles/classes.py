@@ -27,7 +27,7 @@ from isthmus_bridge.pickles import lazy_annotations, per_process, script_classes
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["identify", "reduced"]
+__all__ = ["identify", "received", "reduced"]
 
 _TYPED_DICT = "_TypedDictMeta"
 
@@ -165,6 +165,12 @@ def _known(identity: str, marked: dict[str, Any]) -> Any:
     if tracked is None and type(marked) is OrderedDict:
         script_classes.warn_if_changed(identity)
     return tracked
+
+
+def received(identity: str) -> Any:
+    """The class that a result with this identity would use unchanged. None if only its pickle can tell."""
+    tracked = CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_ID.get(identity)
+    return None if id(tracked) in _unfilled or script_classes.counterpart(identity) is not None else tracked
 
 
 def _has_members(kind: type[Enum], members: dict[str, Any]) -> bool:

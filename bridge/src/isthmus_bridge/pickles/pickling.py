@@ -22,10 +22,11 @@ _PLAIN = frozenset({type(None), bool, int, float, str, bytes})
 """Types that never need cloudpickle or out-of-band buffers."""
 
 
-def dump(value: Any) -> tuple[bytes, list[pickle.PickleBuffer]]:
+def dump(value: Any, *, is_result: bool = False) -> tuple[bytes, list[pickle.PickleBuffer]]:
     """Pickle `value`. Buffers of at least `INLINE_BYTES_MAX` bytes are returned separately, in order.
 
-    Many small ones are joined; see `bundles`.
+    Many small ones are joined; see `bundles`. With `is_result`, the same classes are likely to follow; see
+    `known_classes`.
 
     Raises the exceptions of the picklers: `PicklingError`, `TypeError`, `AttributeError`, `RecursionError`,
     or anything that a `__reduce__` raises.
@@ -47,10 +48,16 @@ def dump(value: Any) -> tuple[bytes, list[pickle.PickleBuffer]]:
             return (data, buffers) if len(buffers) <= LOOSE_BUFFERS_MAX else bundled(data, buffers)
     except Exception:
         pass
-    from isthmus_bridge.pickles import by_value
+    from isthmus_bridge.pickles import by_value, known_classes
 
     buffers.clear()
-    data = sources.included(by_value.dumps(value, keep_inside))
+    data, classes = known_classes.body(value, keep_inside) if is_result else (b"", ())
+    if classes and MAIN not in data:
+        data = known_classes.head_of_result(classes) + data
+    else:
+        buffers.clear()
+        data = by_value.dumps(value, keep_inside)
+    data = sources.included(data)
     return (data, buffers) if len(buffers) <= LOOSE_BUFFERS_MAX else bundled(data, buffers)
 
 

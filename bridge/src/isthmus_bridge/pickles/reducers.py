@@ -56,9 +56,16 @@ class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     def _reducer_of(self) -> Callable[[type], Callable[[Any], Any] | None]:
         return arrays.reducer_of()
 
+    @functools.cached_property
+    def _usual(self) -> set[type]:
+        """The script's classes whose objects need nothing special. A value may have very many of these."""
+        return set()
+
     def reducer_override(self, value: Any) -> Any:  # noqa: PLR0912 - one branch per kind
         """Return how `value` is pickled, if this differs from the default."""
         kind = type(value)
+        if kind in self._usual:
+            return value.__reduce_ex__(self.proto)
         reduce = _REDUCERS.get(kind)
         if reduce is not None:
             reduced = reduce(value)
@@ -87,6 +94,8 @@ class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         if reduced is NotImplemented and hasattr(kind, "__getattr__") and has_usual_state(kind):
             new = copyreg.__newobj__  # type: ignore[attr-defined]
             return new, (kind,), _state(value), None, None, _set_state
+        if kind.__module__ == "__main__" and not issubclass(kind, type) and kind not in self.dispatch_table:
+            self._usual.add(kind)
         return reduced
 
     def _function_reduce(self, function: Any) -> Any:

@@ -50,6 +50,7 @@ class _Keeper:
         self._last = count - 1
         self._copy: Callable[[Any], Any] | None = _deep_copy if is_neutral else None
         self._unsafe: set[type] = set()
+        self._records: set[type] = set()
         self._array = getattr(sys.modules.get("numpy"), "ndarray", None)
 
     def kept(self, value: Any, place: int) -> Any:
@@ -68,13 +69,19 @@ class _Keeper:
             # Views may need more: they can repeat their data, or be a part of a file.
             if value.base is None and value.flags.writeable and not value.dtype.hasobject:
                 return value.copy("K")
+        elif kind in self._records:
+            attributes = value.__dict__
+            if are_safe(map(type, attributes.values())):
+                copy = object.__new__(kind)
+                copy.__dict__.update(attributes)
+                return copy
         elif kind not in self._unsafe:
-            from isthmus_bridge.pickles.apart import is_value
+            from isthmus_bridge.pickles.apart import is_record, is_value
 
             if is_value(kind):
                 self.safe.add(kind)
                 return value
-            self._unsafe.add(kind)
+            (self._records if is_record(kind) else self._unsafe).add(kind)
         if self._copy is None:
             # This imports cloudpickle, which takes time.
             from isthmus_bridge.pickles.apart import Snapshots

@@ -84,7 +84,7 @@ def value_parts(value: Any, codec: int, function: Any, *, in_pieces: bool = Fals
         _check(len(value), function)
     try:
         if codec == PICKLE:
-            data, outside = pickling.dump(large_bytes.out_of_band(value))
+            data, outside = pickling.dump(large_bytes.out_of_band(value), is_result=True)
             buffers = tuple(buffer.raw() for buffer in outside)
         elif codec == NEUTRAL and isinstance(function, FromSwift) and type(value) not in _GENERATORS:
             pieces = both_forms.result_pieces(value)

@@ -101,6 +101,8 @@ FUNCTIONS_KEPT_MAX: Final = 4_096
 #: these limits, the oldest is dropped. Each keeps references to the values that it captured.
 VALUES_KEPT_MAX: Final = 256
 VALUE_BYTES_KEPT_MAX: Final = 64 << 20
+#: A larger function is not defined again with the classes of its arguments, which would send its data twice.
+REDEFINED_BYTES_MAX: Final = 1 << 20
 
 #: The large arguments that a client keeps for `Future.replay`, of all unfinished and failed tasks together.
 REPLAY_BYTES_MAX: Final = 256 << 20
@@ -108,10 +110,6 @@ REPLAY_BYTES_MAX: Final = 256 << 20
 REPLAY_SEGMENT_BYTES_MIN: Final = 4 << 20
 #: The value of a dropped future does not count up to this size, which is about that of the bookkeeping.
 REPLAY_FREE_BYTES_MAX: Final = 512
-
-#: A function sent by value is checked for changes if it captures at most this many objects. With more, it is
-#: faster to pickle it again.
-WATCHED_ITEMS_MAX: Final = 512
 
 #: For a function that changes constantly: submits until the client tries again to send it only once.
 UNWATCHED_SUBMITS_MAX: Final = 64

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from types import BuiltinFunctionType, FunctionType
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.tasks.graphs import Listing
@@ -13,15 +14,25 @@ from .._protocol import wire
 from .._session.link.option_sets import OptionSet, with_name
 from .._values.pickling.diagnosis import pack_function
 from .._values.pickling.function_cache import FunctionCache
-from .._values.pickling.packing import Packed, definition_by_name, is_importable, registered
+from .._values.pickling.packing import Defined, Packed, definition_by_name, is_importable, registered
 
 if TYPE_CHECKING:
+    from isthmus_bridge.pickles.known_classes import Classes
+
     from .._session.threads.engine import Engine
 
 
 def named(function: object, options: OptionSet) -> OptionSet:
     """The options with the name under which a function that is sent by value appears in listings."""
     return with_name(options, function_name(function))
+
+
+def _listed_name(function: object) -> str:
+    """The name that the scheduler would read from the definition of an importable function."""
+    name = function_name(function)
+    module = getattr(function, "__module__", None)
+    is_named = isinstance(function, (FunctionType, BuiltinFunctionType, type))
+    return f"{module}.{name}" if is_named and module not in {None, "builtins"} else name
 
 
 class Definitions:
@@ -52,6 +63,24 @@ class Definitions:
             return known.number, kept
         number = self._define(function)
         return number, options if number else named(function, options)
+
+    def with_classes(
+        self, number: int, function: Callable[..., Any], options: OptionSet, classes: Classes
+    ) -> tuple[Defined, bytes] | None:
+        """See `FunctionCache.with_classes`. None: the arguments must contain their classes."""
+        # Engines recognise some functions by their definitions, and an actor outlives those of its callers.
+        if options.given.backend is not None or options.given.role is not None:
+            return None
+        return self.values.with_classes(number, function, classes)
+
+    def listed(self, definition: Defined, function: Callable[..., Any], options: OptionSet) -> OptionSet:
+        """The options with the name that the function has in listings without the classes."""
+        kept: OptionSet | None = definition.options.get(options)
+        if kept is None:
+            if len(definition.options) >= limits.NAMED_OPTIONS_MAX:
+                definition.options.clear()
+            kept = definition.options[options] = with_name(options, _listed_name(function))
+        return kept
 
     def importable_number(self, function: Callable[..., Any]) -> int:
         """The number of an importable function, which is defined if it is new."""

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.base.released_names import MOVED
-from isthmus_bridge.pickles import dependencies, namespaces
+from isthmus_bridge.pickles import dependencies, known_classes, namespaces
 from isthmus_bridge.pickles.script_classes import counterpart
 from isthmus_bridge.runtime import coroutines
 from isthmus_bridge.tasks import calls
@@ -209,12 +209,21 @@ class _Loader:
             return partial(self._class, found, _IDENTITY_AT[name])
         if found is namespaces.make_function:
             return self._function
+        if found is known_classes.load:
+            return self._classes
         # A pickle with very many buffers contains another pickle.
         return self._loads if found is pickle.loads else found
 
     def _function(self, code: Any, base: dict[str, Any], *rest: Any) -> Any:
         """As in an executor, the functions of one module share their globals."""
         return namespaces.make_function(code, self._globals.setdefault(rest[-1], base), *rest)
+
+    def _classes(self, identities: tuple[str, ...], definition: bytes | None) -> Any:
+        """The copies, where `known_classes.load` would find the program's own classes."""
+        if definition is not None:
+            return self._loads(definition)
+        find = CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_ID.__getitem__
+        return tuple(self._class(find, 0, identity) for identity in identities)
 
     def _class(self, make: Any, at: int, *args: Any) -> Any:
         """With its real identity, the pickle would overwrite the attributes of the program's own class."""

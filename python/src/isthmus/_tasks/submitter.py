@@ -7,6 +7,7 @@ import pickle
 import sys
 from collections.abc import Callable, Sequence
 from concurrent.futures import CancelledError
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 
 from isthmus_bridge.base.client_features import hooks
@@ -29,6 +30,7 @@ from .._values.pickling.diagnosis import is_out_of_stack, not_serializable, too_
 from .._values.pickling.handles import HandleError
 from .._values.pickling.packing import (
     PROTOCOL,
+    WithoutClasses,
     class_listeners,
     pack,
     pack_futures,
@@ -134,9 +136,13 @@ class Submitter:
                 number, options = self._number(function, options)
         try:
             try:
-                data, buffers, dependencies = self._pack(number, function, args, kwargs)
+                packed = self._pack(number, function, args, kwargs, options)
             except Exception as error:
                 return self._not_submitted(error, function, args, kwargs, options)
+            data, buffers, dependencies = packed
+            if type(packed) is WithoutClasses:
+                number = packed.definition.number
+                options = self.definitions.listed(packed.definition, function, options)
             if (
                 buffers or len(data) >= limits.INLINE_BYTES_MAX or self._running is not None or hooks
                 or (dependencies and (min(dependencies) <= 0 or len(dependencies) > _DEPENDENCIES_MAX))
@@ -177,7 +183,12 @@ class Submitter:
             raise
 
     def _pack(
-        self, number: int, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+        self,
+        number: int,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        options: OptionSet,
     ) -> tuple[Any, Sequence[wire.Bytes], Sequence[int]]:
         """The pickle of a call, its buffers and its dependencies. It includes a function without a number."""
         is_plain = are_futures = number != 0 and not kwargs
@@ -194,8 +205,10 @@ class Submitter:
             return _dumps((args, kwargs), PROTOCOL), (), ()
         if are_futures:
             return pack_futures(self.engine, args)
-        value = (sent, kwargs) if number else (function, sent, kwargs)
-        return pack(self.engine, value, self._snapshot)
+        if not number:
+            return pack(self.engine, (function, sent, kwargs), self._snapshot)
+        define = partial(self.definitions.with_classes, number, function, options)
+        return pack(self.engine, (sent, kwargs), self._snapshot, define=define)
 
     def _not_submitted(
         self,

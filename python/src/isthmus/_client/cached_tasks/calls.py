@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from isthmus_bridge.base.client_features import hooks
 from isthmus_bridge.pickles import by_value, mapped
+from isthmus_bridge.pickles.captured import Watch
 from isthmus_bridge.runtime.files.names import is_url
 from isthmus_bridge.tasks import graphs
 from isthmus_bridge.tasks.cached import at_url, directory, libraries, outlines
@@ -33,7 +34,6 @@ from ..._tasks.owner import Owner, engine_of
 from ..._tasks.submitter import Submitter
 from ..._values.command import Command
 from ..._values.outcomes import OnHit
-from ..._values.pickling.captured import Watch
 from ..._values.pickling.packing import definition_by_name, pack, registered
 from ...errors import ClusterError
 from ...future import Future

@@ -48,7 +48,8 @@ def encode(item: Any, ticket: Ticket, number: int) -> bytes | wire.Payload:
         elif type(item) in _SCALARS:
             data = pickle.dumps(item, 5)
         else:
-            data, outside = pickling.dump(item)
+            # The form of a result depends on what this process has pickled before.
+            data, outside = pickling.dump(item, is_result=not ticket["resumes"])
             buffers = [buffer.raw() for buffer in outside]
             if buffers and len(data) + sum(map(len, buffers)) <= limits.INLINE_ITEM_BYTES_MAX:
                 data, buffers = pickling.dump_by_value(item), []

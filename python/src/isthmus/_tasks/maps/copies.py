@@ -10,17 +10,17 @@ import contextlib
 import gc
 import io
 from collections.abc import Callable, Sequence
-from itertools import groupby
+from itertools import chain, groupby
 from operator import itemgetter
 from types import FunctionType
 from typing import Any, Final
 
 from isthmus_bridge.pickles import apart
+from isthmus_bridge.pickles.captured import holds_state
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.tasks.chunks import ATOMS
 from isthmus_bridge.tasks.copied_calls import CopiedFunction, new_function, set_state
 
-from ..._values.pickling.captured import holds_state
 from ..._values.pickling.packing import Dependency
 from . import limits
 from .pace import Columns
@@ -34,15 +34,25 @@ class ChunkTooLarge(Exception):
 
 
 def separated(columns: Columns) -> Columns:
-    """Stands for `columns` in a pickle. It is the same object if no argument can be changed."""
+    """Stands for `columns` in a pickle. It is the same object if no call can change another's arguments."""
     places = [place for place, column in enumerate(columns) if not _is_immutable(column)]
-    if not places:
+    if not places or (len(places) == 1 and _are_separate(columns[places[0]])):
         return columns
     rows = _Rows([columns[place] for place in places])
     mixed: list[Any] = list(columns)
     for index, place in enumerate(places):
         mixed[place] = Later(list, Later(map, itemgetter(index), rows))
     return tuple(mixed)
+
+
+def _are_separate(values: Sequence[Any]) -> bool:
+    """Whether these are different records, all of whose attributes are immutable."""
+    if not all(map(apart.is_record, set(map(type, values)))):
+        return False
+    attributes = list(map(vars, values))
+    if len(set(map(id, attributes))) < len(values):
+        return False
+    return _is_immutable(list(chain.from_iterable(map(dict.values, attributes))))
 
 
 def _is_immutable(values: Sequence[Any]) -> bool:

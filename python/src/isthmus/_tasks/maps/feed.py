@@ -19,13 +19,13 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from dataclasses import replace
 from typing import Any, Final
 
+from isthmus_bridge.pickles.captured import holds_state
 from isthmus_bridge.values.columns import unpacked
 
 from ..._base.interrupts import is_interactive
 from ..._base.locks import reentrant_lock
 from ..._session.future_internals import with_causes
 from ..._session.threads.subtasks import current_attempt
-from ..._values.pickling.captured import holds_state
 from ...errors import ExecutorCrashed, LimitExceeded
 from ...future import Future
 from ...options import SwiftFunction, TaskOptions

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any, cast
 
 from isthmus_bridge.base.client_features import hooks, observers
+from isthmus_bridge.pickles.captured import holds_state
 from isthmus_bridge.tasks.chunks import run_chunk
 
 from ..._base import limits as client_limits
@@ -22,7 +23,6 @@ from ..._base.function_names import function_name
 from ..._base.interrupts import raise_if_from_handler
 from ..._protocol import wire
 from ..._session.link.option_sets import with_name
-from ..._values.pickling.captured import holds_state
 from ..._values.pickling.diagnosis import too_large_calls, wrapped
 from ..._values.pickling.handles import HandleError
 from ..._values.pickling.packing import pack

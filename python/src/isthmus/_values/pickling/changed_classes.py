@@ -15,12 +15,12 @@ from typing import Final
 from weakref import WeakKeyDictionary, WeakSet, ref
 
 from isthmus_bridge.pickles.by_value import digest_of
+from isthmus_bridge.pickles.captured import Watch
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.pickles.script_classes import is_of_script
 from isthmus_bridge.runtime.moved_folder import loaded_before
 
 from ..._protocol import wire
-from .captured import Watch
 from .packing import PickleOwner, pack
 
 #: Only the latest classes are compared, since a notebook defines them again and again.

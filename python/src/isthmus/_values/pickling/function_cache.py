@@ -4,6 +4,9 @@ The first call contains the pickled function, because most functions created in 
 The second call defines the function, and later calls refer to its number, until its watch reports a change.
 If a function changes repeatedly, more and more calls contain the pickle before the next definition. If a
 change could go unnoticed, the sent pickle is kept here for comparison.
+
+If arguments have classes that are sent by value, and that the function has not captured, it is defined once
+more, with these classes; see `known_classes`.
 """
 
 from __future__ import annotations
@@ -14,22 +17,25 @@ import types
 from collections.abc import Callable
 from typing import Any, Final
 
+from isthmus_bridge.pickles import known_classes
+from isthmus_bridge.pickles.captured import DISPATCHES, Watch
 from isthmus_bridge.tasks.graphs import Listing
 
 from ..._base import limits
-from .captured import DISPATCHES, Watch
 from .packing import Packed, PickleOwner, pack
 
 
 class Known:
     """A function that has been defined in this session."""
 
-    __slots__ = ("number", "options", "size", "watch")
+    __slots__ = ("classes", "number", "options", "size", "watch")
 
-    def __init__(self, number: int, size: int, watch: Watch) -> None:
+    def __init__(self, number: int, size: int, watch: Watch, classes: frozenset[type]) -> None:
         self.number = number
         self.size = size
         self.watch = watch
+        #: The classes that the definition has by value, and that the watch covers.
+        self.classes = classes
         #: Maps a set of options to the same options with the function's name.
         self.options: dict[Any, Any] = {}
 
@@ -48,6 +54,28 @@ class _Source:
     def lengthen_pause(self) -> None:
         self.misses += 1
         self.pause = min(1 << min(self.misses, 16), limits.UNWATCHED_SUBMITS_MAX)
+
+
+class WithClasses:
+    """Is loaded as the function. Its watch covers only the classes, because the function has its own.
+
+    `own` is the definition of the function alone, unless that is importable.
+    """
+
+    __slots__ = ("classes", "function", "head", "own", "source")
+
+    def __init__(
+        self, function: Callable[..., Any], classes: known_classes.Classes, own: Known | None
+    ) -> None:
+        self.function = function
+        self.classes = classes
+        self.head = known_classes.head(classes)
+        #: Set if no second definition is needed.
+        self.own = own if own is not None and own.classes.issuperset(classes) else None
+        self.source = _Source(None) if own is None or own.size <= limits.REDEFINED_BYTES_MAX else None
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return known_classes.with_classes, (self.function, self.classes)
 
 
 class FunctionCache:
@@ -70,11 +98,33 @@ class FunctionCache:
         self.known: dict[int, Known] = {}
         #: Sources by the `id` of the code and the type of its wrapper.
         self._sources: dict[tuple[int, type], _Source] = {}
+        #: By the number of the function, and the classes.
+        self._with_classes: dict[tuple[int, known_classes.Classes], WithClasses] = {}
         self._bytes = 0
         self._clearings = 0
         self._changing = changing
 
-    def find(self, function: Callable[..., Any]) -> Known | None:
+    def with_classes(
+        self, number: int, function: Callable[..., Any], classes: known_classes.Classes
+    ) -> tuple[Known, bytes] | None:
+        """Like `find`, for the function that has this number now, and the classes of its arguments.
+
+        Also returns the head of these arguments.
+        """
+        both = self._with_classes.get((number, classes))
+        if both is None:
+            own = next((known for known in list(self.known.values()) if known.number == number), None)
+            both = WithClasses(function, classes, own)
+            with self._changing:
+                if len(self._with_classes) >= limits.VALUES_KEPT_MAX:
+                    self._drop(id(self._with_classes.pop(next(iter(self._with_classes)))))
+                self._with_classes[number, classes] = both
+        # Several functions may share a number, and what an earlier one has captured may have changed since.
+        both.function = function
+        known = both.own or self.find(both)
+        return None if known is None else (known, both.head)
+
+    def find(self, function: Any) -> Known | None:
         """The definition that matches the function's current state.
 
         None: the call must contain the function.
@@ -101,6 +151,8 @@ class FunctionCache:
         return self._learn(function, source)
 
     def _source(self, function: Any) -> _Source | None:
+        if type(function) is WithClasses:
+            return function.source
         inner, kind = function, type(function)
         while True:
             if type(inner) is functools.partial:
@@ -136,7 +188,8 @@ class FunctionCache:
             return None
         if watch.is_blind:
             watch.compare = functools.partial(packed.is_same, self._client)
-        known = Known(self._define(packed), packed.size, watch)
+        classes = known_classes.among(watch.classes, packed.data)
+        known = Known(self._define(packed), packed.size, watch, classes)
         with self._changing:
             if self._clearings != clearings:
                 self._forget(known.number)
@@ -154,6 +207,7 @@ class FunctionCache:
         """Drop all definitions, because the set of modules that are pickled by value has changed."""
         with self._changing:
             self._clearings += 1
+            self._with_classes.clear()
             for identity in list(self.known):
                 self._drop(identity)
 
@@ -172,6 +226,10 @@ class FunctionCache:
             if source.latest is known:
                 source.latest = None
                 break
+        if type(both := known.watch.function) is WithClasses and both.source is not None:
+            both.source.latest = None
+        for key in [key for key in self._with_classes if key[0] == known.number]:
+            self._drop(id(self._with_classes.pop(key)))
         self._forget(known.number)
 
 

@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.base.payload_limit import ADVICE
-from isthmus_bridge.pickles import arrays, by_value, mapped, sources
+from isthmus_bridge.pickles import arrays, by_value, known_classes, mapped, sources
 from isthmus_bridge.pickles.bundles import bundled
 from isthmus_bridge.pickles.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.pickles.pickling import MAIN
@@ -65,6 +65,13 @@ class PickledByName:
 _BY_NAME: Final = (types.FunctionType, type, types.MethodDescriptorType, PickledByName)
 
 
+class Defined(Protocol):
+    """A function that is defined together with the classes of its arguments."""
+
+    number: int
+    options: dict[Any, Any]
+
+
 class Packed(NamedTuple):
     """A pickle with its out-of-band buffers and the tasks whose values it refers to."""
 
@@ -91,6 +98,12 @@ class Packed(NamedTuple):
                 before.removeprefix(view) for before, view in zip(self.buffers, now.buffers, strict=True)
             )
         )
+
+
+class WithoutClasses(Packed):
+    """Arguments whose classes are part of a definition, so that the call must have its number."""
+
+    definition: Defined
 
 
 class _Pickling(threading.local):
@@ -122,12 +135,14 @@ def pack(
     is_call: bool = True,
     *,
     is_compared: bool = False,
+    define: Callable[[known_classes.Classes], tuple[Defined, bytes] | None] | None = None,
 ) -> Packed:
     """Pickle `value`. Futures of `client` inside it become references to their tasks.
 
     `keep` is applied to each large buffer, which refers to the memory of the value. With None, these stay
     inside the pickle. Unless `is_call` is true, it is pickled like a result: loading it does not change
-    classes that its receiver knows. For `is_compared`, see `by_value.dumps`.
+    classes that its receiver knows. For `is_compared`, see `by_value.dumps`. If `define` returns a
+    definition with the classes that `value` needs, and their head, the result is a `WithoutClasses`.
     """
     current = _current
     outer = current.client, current.buffers, current.dependencies, current.is_call
@@ -139,7 +154,14 @@ def pack(
             data = MAIN if registered else arrays.dumps(value, take)
         except Exception:
             data = MAIN
-        if MAIN in data:
+        definition = None
+        if define is not None and MAIN in data:
+            current.buffers = current.dependencies = None
+            body, needed = known_classes.body(value, take)
+            if needed and MAIN not in body and (found := define(needed)):
+                definition, head = found
+                data = head + body
+        if definition is None and MAIN in data:
             current.buffers = current.dependencies = None
             classes: list[type] = []
             data = by_value.dumps(
@@ -156,7 +178,11 @@ def pack(
             if not is_call or len(buffers) > limits.CALL_BUFFERS_MAX:
                 data, buffers = bundled(data, buffers)
             buffers = [keep(buffer.raw()) for buffer in buffers]
-        return Packed(data, buffers or [], list(dependencies) if dependencies else [])
+        if definition is None:
+            return Packed(data, buffers or [], list(dependencies) if dependencies else [])
+        packed = WithoutClasses(data, buffers or [], list(dependencies) if dependencies else [])
+        packed.definition = definition
+        return packed
     finally:
         current.client, current.buffers, current.dependencies, current.is_call = outer
 

@@ -4,7 +4,7 @@ A `Watch` records the identity of everything that the pickle of a function conta
 closure cells, the globals that its code names, and the same for each captured function and class that is sent
 by value too. Checking this again takes about a microsecond, pickling again about twenty.
 
-Small lists, dicts and sets are checked item by item, and so are objects whose state is their `__dict__`. If
+Small lists, dicts and sets are checked item by item, and so are objects whose state is their attributes. If
 anything else could change without being noticed, such as an array, the function is pickled again and compared
 with what was sent. A function that could itself keep state in a closure cell or a default between calls is
 not watched, because its calls must not share this state.
@@ -13,32 +13,27 @@ not watched, because its calls must not share this state.
 from __future__ import annotations
 
 import abc
-import copyreg
 import dis
 import functools
 import sys
 import types
 import typing
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from enum import Enum
 from operator import attrgetter, is_
 from typing import Any, Final
 
+from isthmus_bridge.base import limits
 from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.pickles import lazy_annotations as lazy
-from isthmus_bridge.pickles.by_value import has_usual_state, is_importable
-
-from ..._base import limits
-from .conditions import MISSING, Conditions
-from .packing import PickledByName
+from isthmus_bridge.pickles.by_value import is_importable
+from isthmus_bridge.pickles.conditions import MISSING, Conditions, attributes_of
 
 #: The globals that cloudpickle always includes, even if the code does not name them.
 _HEAD: Final = ("__package__", "__name__", "__path__", "__file__")
 
 _plain_parts: Final = attrgetter("__code__", "__module__", "__name__", "__qualname__", "__doc__")
 _content: Final = attrgetter("cell_contents")
-_instance_parts: Final = attrgetter("__dict__", "__class__")
-_class_parts: Final = attrgetter("__bases__", "__name__", "__qualname__")
 
 #: Types whose values are immutable and contain no other values.
 _LEAVES: Final = frozenset(
@@ -63,11 +58,13 @@ _LEAVES_BY_NAME: Final = frozenset(
         *("_collections._tuplegetter", "collections._tuplegetter", "dataclasses._DataclassParams"),
         *("dataclasses._FIELD_BASE", "dataclasses._MISSING_TYPE"),
         *("dataclasses._KW_ONLY_TYPE", "dataclasses._HAS_DEFAULT_FACTORY_CLASS"),
+        "pydantic_core._pydantic_core.PydanticUndefinedType",
+        "pydantic._internal._model_construction._PydanticWeakRef",
     }
 )
 
 #: Types whose values are determined by these attributes.
-_PARTS_BY_NAME: Final = {
+_PARTS_BY_NAME: Final[dict[str, Callable[[Any], Any]]] = {
     "builtins.staticmethod": attrgetter("__func__"),
     "builtins.classmethod": attrgetter("__func__"),
     "builtins.property": attrgetter("fget", "fset", "fdel", "__doc__"),
@@ -80,10 +77,13 @@ _PARTS_BY_NAME: Final = {
     "functools._lru_cache_wrapper": attrgetter("__wrapped__", "__dict__"),
     "dataclasses.Field": attrgetter("name", "type", "default", "default_factory", "metadata", "_field_type"),
     "isthmus_bridge.tasks.graphs.Listing": attrgetter("function"),
+    "isthmus._values.pickling.function_cache.WithClasses": attrgetter("classes"),
+    "pydantic_core._pydantic_core.SchemaValidator": lambda value: value.__reduce__()[1],
+    "pydantic_core._pydantic_core.SchemaSerializer": lambda value: value.__reduce__()[1],
 }
 
 
-def _captured(function: PickledByName) -> tuple[Any, ...]:
+def _captured(function: Any) -> tuple[Any, ...]:
     # Call it through the class, because the instance has the attributes of the function that it wraps.
     return type(function).captured(function)
 
@@ -97,22 +97,26 @@ class TooMuch(Unwatchable):
 
 
 class Watch:
-    """The values that `function` has captured at one moment. Raises `Unwatchable`."""
+    """The values that `function` has captured at one moment. Raises `Unwatchable`.
 
-    def __init__(self, function: Callable[..., Any]) -> None:
+    With `allows_state`, only changes matter, because no calls share the pickle.
+    """
+
+    def __init__(self, function: Any, *, allows_state: bool = False) -> None:
         self.function = function
+        self.allows_state = allows_state
         #: Whether something can change without being noticed. `compare` must then be set; it compares
         #: pickles.
         self.is_blind = False
         self.compare: Callable[[Callable[..., Any]], bool] | None = None
+        #: The captured classes that are sent by value.
+        self.classes: list[type] = []
         self._modules = 0
         self._token: Any = None
-        #: The conditions to check again. These cover what every function has.
+        #: The conditions to check again.
         self._conditions = Conditions()
-        #: Other attributes, and the contents of dicts, other containers and cells.
+        #: Parts that a function reads, and the contents of cells.
         self._parts: list[tuple[Callable[[Any], Iterable[Any]], Any, tuple[Any, ...]]] = []
-        self._mappings: list[tuple[Mapping[Any, Any], tuple[Any, ...], tuple[Any, ...]]] = []
-        self._items: list[tuple[Any, tuple[Any, ...]]] = []
         self._cells: list[tuple[Any, tuple[Any, ...]]] = []
         walk = _Walk(self)
         walk.see(function, is_kept=True)
@@ -120,27 +124,24 @@ class Watch:
             self._conditions.globals_are(space, names)
         self._is_unchanged = self._conditions.compiled()
         self._has_more = (self.is_blind or self._token is not None) or any(
-            (self._parts, self._mappings, self._items, self._cells, self._modules)
+            (self._parts, self._cells, self._modules)
         )
 
-    def holds(self, function: Callable[..., Any]) -> bool:
+    def holds(self, function: Any) -> bool:
         """Whether pickling `function` now would give the same result as for the watched function.
 
         `function` is either the watched function or another one made from the same code.
         """
         if function is not self.function and not _is_alike(function, self.function):
             return False
-        return self._is_unchanged() and (not self._has_more or self._contents_hold(function))
+        try:
+            return self._is_unchanged() and (not self._has_more or self._contents_hold(function))
+        except AttributeError:
+            return False
 
     def _contents_hold(self, function: Callable[..., Any]) -> bool:
         for parts, value, before in self._parts:
             if not all(map(is_, parts(value), before)):
-                return False
-        for mapping, keys, values in self._mappings:
-            if not _is_same(mapping, keys) or not all(map(is_, mapping.values(), values)):
-                return False
-        for container, values in self._items:
-            if not _is_same(container, values):
                 return False
         for cells, values in self._cells:
             if not _have(cells, values):
@@ -209,12 +210,14 @@ class _Walk:
         #: Visited objects by `id`. They are kept so that no other object can get the same id in the meantime.
         self._seen: dict[int, Any] = {}
         self._room = limits.WATCHED_ITEMS_MAX
+        self._is_in_class = False
 
     def see(self, value: Any, *, is_kept: bool) -> None:
         """Visit `value`. `is_kept` says that an executor may keep its mutable parts between calls."""
         kind = type(value)
         if kind in _LEAVES:
             return
+        is_kept = is_kept or self.watch.allows_state
         if not is_kept and kind in _MUTABLE:
             raise Unwatchable(kind)
         if id(value) in self._seen:
@@ -265,7 +268,7 @@ class _Walk:
             self._annotate(function)
             return
         # Wrappers of the standard library may keep state, as dataclasses do to detect a recursive repr.
-        is_library = _is_of_the_library(function)
+        is_library = watch.allows_state or _is_of_the_library(function)
         if not is_library and _may_assign(function.__code__, frozenset(function.__code__.co_freevars)):
             raise Unwatchable(function)
         watch._conditions.function_is(function)
@@ -325,7 +328,9 @@ class _Walk:
             self._annotate(own[lazy.OF_CLASSES])
             body = own.get(lazy.BODY)
             self._seen[id(body)] = body
-        self.watch._parts.append((_class_parts, kind, _class_parts(kind)))
+        self.watch.classes.append(kind)
+        self._room += limits.WATCHED_ITEMS_PER_CLASS
+        self._attributes(kind, ("__bases__", "__name__", "__qualname__"))
         if isinstance(kind, abc.ABCMeta):
             self.watch._token = abc.get_cache_token()
         if issubclass(kind, Enum):
@@ -336,8 +341,19 @@ class _Walk:
             self._all([vars(member) for member in kind.__members__.values()], is_kept=True)
             self._all(own.values(), is_kept=True)
         else:
-            self._mapping(own, is_kept=True)
+            outer = self._is_in_class
+            self._is_in_class = True
+            try:
+                self._mapping(own, is_kept=True)
+            finally:
+                self._is_in_class = outer
         self._all((type(kind), *kind.__bases__), is_kept=True)
+
+    def _attributes(self, owner: Any, names: Iterable[str]) -> list[Any]:
+        values = {name: getattr(owner, name) for name in names}
+        for name, value in values.items():
+            self.watch._conditions.attribute_is(owner, name, value)
+        return list(values.values())
 
     def _mapping(self, mapping: Any, *, is_kept: bool) -> None:
         if not mapping:
@@ -350,7 +366,8 @@ class _Walk:
 
     def _note(self, mapping: Any, keys: tuple[Any, ...], values: tuple[Any, ...]) -> None:
         self._count(len(keys))
-        self.watch._mappings.append((mapping, keys, values))
+        self.watch._conditions.items_are(mapping.keys(), keys)
+        self.watch._conditions.items_are(mapping.values(), values)
 
     def _contents(self, container: Any) -> None:
         if isinstance(container, (dict, types.MappingProxyType)):
@@ -358,7 +375,7 @@ class _Walk:
         elif container:
             items = tuple(container)
             self._count(len(items))
-            self.watch._items.append((container, items))
+            self.watch._conditions.items_are(container, items)
             self._all(items, is_kept=True)
         else:
             self.watch._conditions.is_empty(container)
@@ -379,7 +396,7 @@ class _Walk:
 
     def _other(self, value: Any, kind: Any, *, is_kept: bool) -> None:
         name = f"{kind.__module__}.{kind.__qualname__}"
-        parts = _PARTS_BY_NAME.get(name) if not isinstance(value, PickledByName) else _captured
+        parts = _captured if hasattr(kind, "reduce_by_value") else _PARTS_BY_NAME.get(name)
         if name in _LEAVES_BY_NAME or _is_scalar(value, kind):
             return
         if (
@@ -393,21 +410,22 @@ class _Walk:
             own = own if type(own) is tuple else (own,)
             if len(own) > 1:
                 self.watch._parts.append((parts, value, own))
-            is_kept = is_kept and name not in _HOLDS_STATE
+            # An executor keeps such an attribute of a class too, as it does a list.
+            is_data = self._is_in_class and kind is functools.partial and is_importable(value.func)
+            is_kept = is_kept and (is_data or name not in _HOLDS_STATE)
             self._all([one for one in own if not isinstance(one, dict)], is_kept=is_kept)
             for one in own:
                 if isinstance(one, dict):
                     self._mapping(one, is_kept=is_kept)
         elif isinstance(value, Enum):
-            self._class(kind)
+            self.see(kind, is_kept=True)
         elif kind.__module__ in {"typing", "types"} and name not in _MUTABLE_OF_TYPES:
             self._typing(value)
         elif not is_kept:
             raise Unwatchable(value)
-        elif name == "types.SimpleNamespace" or _is_its_attributes(kind):
-            self.watch._parts.append((_instance_parts, value, _instance_parts(value)))
-            self._mapping(value.__dict__, is_kept=True)
-            self._class(kind)
+        elif names := attributes_of(value, kind):
+            self._count(len(names))
+            self._all(self._attributes(value, names), is_kept=True)
         else:
             self.watch.is_blind = True
 
@@ -439,16 +457,6 @@ _TABLES_OF_ENUMERATIONS: Final = frozenset(
     {"_member_names_", "_member_map_", "_value2member_map_", "_hashable_values_", "_unhashable_values_"}
     | {"_unhashable_values_map_"}
 )
-
-
-def _is_its_attributes(kind: Any) -> bool:
-    """Whether the pickle of an instance consists of its class and its `__dict__`."""
-    return (
-        has_usual_state(kind)
-        and kind.__getattribute__ is object.__getattribute__
-        and kind.__dictoffset__ != 0
-        and not copyreg._slotnames(kind)  # type: ignore[attr-defined]
-    )
 
 
 def _is_scalar(value: Any, kind: Any) -> bool:

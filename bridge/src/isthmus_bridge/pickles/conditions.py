@@ -1,12 +1,17 @@
-"""The conditions of a `captured.Watch` that every function has."""
+"""The conditions of a `captured.Watch`."""
 
 from __future__ import annotations
 
+import copyreg
 import functools
+import keyword
 import types
-from collections.abc import Callable
-from operator import attrgetter
+from collections.abc import Callable, Collection
+from itertools import chain
+from operator import attrgetter, is_
 from typing import Any, Final
+
+from isthmus_bridge.pickles.reducers import has_usual_state
 
 MISSING: Final = object()
 
@@ -27,6 +32,9 @@ class Conditions:
     def __init__(self) -> None:
         self._terms: list[str] = []
         self._objects: dict[str, Any] = {}
+        self._containers: list[Collection[Any]] = []
+        self._sizes: list[int] = []
+        self._items: list[Any] = []
 
     def _name(self, value: Any) -> str:
         name = f"_{len(self._objects)}"
@@ -57,10 +65,39 @@ class Conditions:
         """Require that the container is still empty."""
         self._terms.append(f"not {self._name(container)}")
 
+    def items_are(self, container: Collection[Any], items: tuple[Any, ...]) -> None:
+        """Require that the container, or the view of a dict, has these objects in this order."""
+        self._containers.append(container)
+        self._sizes.append(len(items))
+        self._items += items
+
     def compiled(self) -> Callable[[], bool]:
-        """A function that checks all conditions."""
-        check: Callable[[], bool] = eval(_expression(" and ".join(self._terms) or "True"), self._objects)
+        """A function that checks all conditions. It raises `AttributeError` if an attribute was deleted."""
+        terms = self._terms.copy()
+        if self._containers:
+            have = functools.partial(_have_items, self._containers, self._sizes, self._items)
+            terms.append(f"{self._name(have)}()")
+        check: Callable[[], bool] = eval(_expression(" and ".join(terms) or "True"), self._objects)
         return check
+
+
+def attributes_of(value: Any, kind: Any) -> list[str]:
+    """The attributes of which the pickle of this object consists; none if it may have other parts."""
+    # A frozen dataclass with slots gets methods that pickle its fields.
+    has_fields = getattr(getattr(kind, "__getstate__", None), "__module__", None) == "dataclasses"
+    has_fields = has_fields and kind.__new__ is object.__new__ and kind.__reduce__ is object.__reduce__
+    is_usual = (has_usual_state(kind) or has_fields) and kind.__getattribute__ is object.__getattribute__
+    slots = copyreg._slotnames(kind) if is_usual else []  # type: ignore[attr-defined]
+    if any(
+        hasattr(kind, "__getattr__") or keyword.iskeyword(one) or not hasattr(value, one) for one in slots
+    ):
+        return []
+    names = [*slots, "__dict__"] if kind.__dictoffset__ else slots
+    return [*names, "__class__"] if names and (is_usual or kind is types.SimpleNamespace) else []
+
+
+def _have_items(containers: list[Collection[Any]], sizes: list[int], items: list[Any]) -> bool:
+    return list(map(len, containers)) == sizes and all(map(is_, chain.from_iterable(containers), items))
 
 
 @functools.lru_cache(maxsize=256)
