@@ -63,6 +63,7 @@ PARTS = [
     Part("cancelling", "Cancelling", 15, ["benchmarks.cancelling"]),
     Part("settings", "Clients with different settings", 55, ["benchmarks.settings"]),
     Part("starts", "Short scripts and new processes", 90, ["benchmarks.starts"]),
+    Part("ordinary", "A script's own classes and data", 150, ["benchmarks.ordinary"]),
     Part("actors", "Actors and streams", 45, ["benchmarks.actors"]),
     Part("pools", "Pools with many callers", 70, ["benchmarks.serving empty layers"]),
     Part(
