@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import pickle
 import subprocess
 import sys
@@ -238,6 +239,18 @@ def test_the_calls_of_a_map_share_no_record(cluster: Client, script: dict[str, A
         assert {one.number for one in cluster.map(script["raise_number"], records)} == {1}
     numbers = [one.number for one in cluster.map(script["raise_shared"], range(count), chunksize=count)]
     assert numbers == list(range(1, count + 1))
+
+
+@pytest.mark.parametrize("repeated", [[0], {0: 0}, {0}, [[0]]])
+def test_each_call_of_a_map_has_its_own_copy_of_a_repeated_argument(cluster: Client, repeated: Any) -> None:
+    def empty(container: Any, _: int) -> int:
+        inner = container[0] if container == [[0]] else container
+        size = len(inner)
+        inner.clear()
+        return size + (container == [[]])
+
+    sizes = set(cluster.map(empty, itertools.repeat(repeated), range(3000)))
+    assert sizes == {2 if repeated == [[0]] else 1}
 
 
 def test_another_process_reads_each_result_with_the_class_of_its_time(

@@ -85,7 +85,8 @@ _PARTS_BY_NAME: Final[dict[str, Callable[[Any], Any]]] = {
 
 def _captured(function: Any) -> tuple[Any, ...]:
     # Call it through the class, because the instance has the attributes of the function that it wraps.
-    return type(function).captured(function)
+    parts: tuple[Any, ...] = type(function).captured(function)
+    return parts
 
 
 class Unwatchable(Exception):

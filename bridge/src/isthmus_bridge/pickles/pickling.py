@@ -42,7 +42,9 @@ def dump(value: Any, *, is_result: bool = False) -> tuple[bytes, list[pickle.Pic
         return True
 
     try:
-        data = arrays.dumps(value, keep_inside)
+        # The first attempt would only fail, which takes as long as the second.
+        is_of_script = is_result and type(value).__module__ == "__main__"
+        data = MAIN if is_of_script else arrays.dumps(value, keep_inside)
         if MAIN not in data:
             data = sources.included(data)
             return (data, buffers) if len(buffers) <= LOOSE_BUFFERS_MAX else bundled(data, buffers)

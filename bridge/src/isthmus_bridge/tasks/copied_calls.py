@@ -1,12 +1,31 @@
-"""Gives each call of a `map` its own copy of the objects that belong to its function."""
+"""Gives each call of a `map` its own copy of a repeated argument, and of the objects of its function."""
 
 from __future__ import annotations
 
 import pickle
 from types import CellType, FunctionType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-__all__ = ["CopiedFunction", "new_function", "set_state"]
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+__all__ = ["CopiedFunction", "Copies", "new_function", "set_state"]
+
+
+class Copies:
+    """The column of a chunk that repeats one container of immutable items. Each copy is made for its call."""
+
+    def __init__(self, container: Any, count: int) -> None:
+        self._container = container
+        self._count = count
+
+    def __len__(self) -> int:
+        """The number of calls."""
+        return self._count
+
+    def __iter__(self) -> Iterator[Any]:
+        """The argument of each call."""
+        return (self._container.copy() for _ in range(self._count))
 
 
 class CopiedFunction:

@@ -10,8 +10,8 @@ import contextlib
 import gc
 import io
 from collections.abc import Callable, Sequence
-from itertools import chain, groupby
-from operator import itemgetter
+from itertools import chain, groupby, repeat
+from operator import is_, itemgetter
 from types import FunctionType
 from typing import Any, Final
 
@@ -19,7 +19,7 @@ from isthmus_bridge.pickles import apart
 from isthmus_bridge.pickles.captured import holds_state
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.tasks.chunks import ATOMS
-from isthmus_bridge.tasks.copied_calls import CopiedFunction, new_function, set_state
+from isthmus_bridge.tasks.copied_calls import CopiedFunction, Copies, new_function, set_state
 
 from ..._values.pickling.packing import Dependency
 from . import limits
@@ -38,18 +38,30 @@ def separated(columns: Columns) -> Columns:
     places = [place for place, column in enumerate(columns) if not _is_immutable(column)]
     if not places or (len(places) == 1 and _are_separate(columns[places[0]])):
         return columns
-    rows = _Rows([columns[place] for place in places])
     mixed: list[Any] = list(columns)
+    column = columns[places[0]]
+    if len(places) == 1 and _is_repeated(column):
+        mixed[places[0]] = Later(Copies, column[0], len(column))
+        return tuple(mixed)
+    rows = _Rows([columns[place] for place in places])
     for index, place in enumerate(places):
         mixed[place] = Later(list, Later(map, itemgetter(index), rows))
     return tuple(mixed)
+
+
+def _is_repeated(values: Sequence[Any]) -> bool:
+    """Whether these are all the same list, set or dict, and its items are immutable."""
+    first = values[0]
+    if type(first) not in {list, set, dict} or not all(map(is_, values, repeat(first))):
+        return False
+    return _is_immutable([*first, *first.values()] if type(first) is dict else list(first))
 
 
 def _are_separate(values: Sequence[Any]) -> bool:
     """Whether these are different records, all of whose attributes are immutable."""
     if not all(map(apart.is_record, set(map(type, values)))):
         return False
-    attributes = list(map(vars, values))
+    attributes: list[Any] = list(map(vars, values))
     if len(set(map(id, attributes))) < len(values):
         return False
     return _is_immutable(list(chain.from_iterable(map(dict.values, attributes))))
