@@ -62,7 +62,9 @@ extension Error {
             ]
             return (exception.type, exception.message, facts, exception.traceback)
         default:
-            return ("\(type(of: self))", SwiftFailure.text(of: self), CarriedError(self)?.facts ?? [], "")
+            // Without the cast, the type of an `any Error` is that protocol.
+            let name = "\(type(of: self as Any))"
+            return (name, SwiftFailure.text(of: self), CarriedError(self)?.facts ?? [], "")
         }
     }
 }

@@ -58,9 +58,9 @@ import Testing
 
     @Test func `An error whose type this program lacks is described`() async throws {
         let error = await #expect(throws: IsthmusError.self) {
-            try await client.submit(Self.charge(101)).value
+            try await client.submit(Self.charge(-1)).value
         }
-        #expect(error?.code == .swift && error?.description.contains("over 100") == true)
+        #expect(error?.code == .swift && error?.description.contains("Hidden") == true)
     }
 
     @Test func `A Python exception stays one through a Swift job`() async throws {

@@ -49,7 +49,7 @@ final class ItemReader: Sendable {
         } catch {
             close()
             handle.session.forwarder.failures.note(error)
-            throw error
+            throw error.restored
         }
     }
 
