@@ -130,8 +130,9 @@ def test_definitions_keep_the_shipped_code_of_the_client_that_defined_them_last(
 
 
 def test_large_files_are_stored_once_for_all_functions_and_outlast_a_restart(cluster, tmp_path):
-    state = cluster.directory / "state"
-    cluster.scheduler("--state", str(state))
+    # There is no room for a second copy.
+    flags = ("--state", str(cluster.directory / "state"), "--broker-memory", "30MiB")
+    cluster.scheduler(*flags)
     (tmp_path / "model").mkdir()
     (tmp_path / "model" / "weights").write_bytes(os.urandom(20 << 20))
     for _ in range(2):
@@ -141,18 +142,12 @@ def test_large_files_are_stored_once_for_all_functions_and_outlast_a_restart(clu
             job = client.enqueue(
                 lambda: isthmus.step("size", os.path.getsize, "weights").result(), delay=3600
             )
-    assert 20 << 20 < sum(map(written, state.iterdir())) < 30 << 20
     cluster.kill("scheduler")
-    cluster.scheduler("--state", str(state))
+    cluster.scheduler(*flags)
     cluster.worker()
     job = cluster.client().job(job.id)
     job.run_now()
     assert job.result(DEADLINE_SECONDS) == 20 << 20
-
-
-def written(path):
-    """A journal is filled with zeros ahead of its end."""
-    return len(path.read_bytes().replace(b"\0", b"")) if path.is_file() else 0
 
 
 @pytest.mark.parametrize("version", sorted(path.name for path in DEFINITIONS.iterdir()))
