@@ -82,3 +82,12 @@ def test_a_project_runs_on_an_engine_that_has_its_versions(client, cluster, engi
     assert run(f"pytest=={PYTEST}") == PYTEST
     with pytest.raises(Exception, match="ask for pytest<1, but the engine's worker has"):
         run("pytest<1")
+
+
+@pytest.mark.engines(*FOREIGN)
+def test_a_missing_package_has_to_be_installed_on_the_engine(client, engine, tmp_path, monkeypatch):
+    (tmp_path / "only_here.py").write_text("def price(): return 1")
+    monkeypatch.syspath_prepend(tmp_path)
+    future = client.options(backend=engine.name, fallback=False).submit(__import__("only_here").price)
+    with pytest.raises(ModuleNotFoundError, match="An engine does not get the client's packages"):
+        future.result(SECONDS)

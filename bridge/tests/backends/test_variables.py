@@ -73,6 +73,17 @@ def test_each_client_gets_the_present_version_of_its_own_modules(client, cluster
 
 
 @pytest.mark.engines(*FOREIGN)
+def test_a_large_file_beside_the_modules_arrives(client, cluster, engine, tmp_path):
+    package = tmp_path / "weighty"
+    package.mkdir()
+    (package / "__init__.py").write_text("import os; SIZE = os.path.getsize(__path__[0] + '/model.bin')")
+    (package / "model.bin").write_bytes(os.urandom(9 << 20))
+    size = function_of_main("def size(): return __import__('weighty').SIZE", "size")
+    with isthmus.Client(cluster.address, py_modules=[package]) as other:
+        assert other.options(backend=engine.name, fallback=False).submit(size).result(SECONDS) == 9 << 20
+
+
+@pytest.mark.engines(*FOREIGN)
 def test_each_client_gets_its_own_value(with_env, folder):
     views = {name: with_env(DATABASE=name) for name in ("production", "staging")} | {None: with_env()}
     for _ in range(3):

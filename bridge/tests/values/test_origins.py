@@ -6,6 +6,7 @@ from datetime import datetime, timedelta, timezone
 from fractions import Fraction
 from urllib.parse import ParseResult
 
+import pydantic
 import pytest
 
 from isthmus_bridge.values import both_forms, hints, neutral
@@ -87,3 +88,45 @@ def test_another_class_is_built_from_the_fields():
 def test_a_python_reader_of_a_result_gets_the_value_itself():
     value = {"rows": [Dated("a", datetime.fromisoformat("2024-03-01"))]}
     assert both_forms.load_result(memoryview(b"".join(both_forms.result_pieces(value)))) == value
+
+
+class Column:
+    """Notes assignments, as the attributes of SQLAlchemy do for the next commit."""
+
+    def __get__(self, row, _kind):
+        return self if row is None else vars(row)["name"]
+
+    def __set__(self, row, value):
+        row._assigned.append(value)
+        vars(row)["name"] = value
+
+
+class Row(pydantic.BaseModel):
+    name: str
+    old: int = pydantic.Field(0, deprecated=True)
+    _assigned: list = []
+
+
+Row.name = Column()
+
+
+def test_the_descriptor_of_a_field_learns_of_its_change():
+    data = returned({"name": "new", "old": 1}, Row(name="first"), "name", "old")
+    row = hints.build(Row, neutral.unpack(data, origins=True), "row")
+    assert (row.name, row._assigned, vars(row)["old"]) == ("new", ["new"], 1)
+
+
+@pytest.mark.parametrize("odd", [{"name": "a", "scores": [1]}, {"name": "a"}, {"name": "a", "scores": None}])
+def test_a_long_list_of_records_is_built_like_each_of_them(odd):
+    values = [{"name": str(number), "scores": None} for number in range(20)] + [odd]
+    assert repr(hints.build(list[Flat], values, "all")) == repr(
+        [hints.build(Flat, one, "one") for one in values]
+    )
+
+
+def test_a_long_list_of_scalar_records_names_the_one_that_does_not_fit():
+    line = dataclasses.make_dataclass("Line", [("count", int), ("price", float | None)])
+    values = [{"count": number, "price": None if number % 2 else 1.5} for number in range(20)]
+    assert hints.build(list[line], values, "lines") == [line(**one) for one in values]
+    with pytest.raises(TypeError, match=r"lines\[20\]"):
+        hints.build(list[line], [*values, {"count": 1, "cost": 1.5}], "lines")

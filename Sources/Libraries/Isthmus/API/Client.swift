@@ -79,7 +79,8 @@ public final class Client: Sendable {
     public static var thisExecutable: String? { try? executablePath() }
 
     /// Submits a task and returns without waiting for its outcome. Suspends while this client has as many
-    /// unfinished tasks, or bytes of arguments, as the cluster allows.
+    /// unfinished tasks, or bytes of arguments, as the cluster allows, and until the jobs and steps among the
+    /// arguments have ended.
     ///
     /// - Parameters:
     ///   - function: what to call.

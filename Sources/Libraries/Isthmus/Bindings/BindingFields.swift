@@ -83,15 +83,16 @@ extension PythonBinding {
         private let fields: KeyedDecodingContainer<Key>
         /// For the fields that have aliases, the path of keys at which the value has them.
         private var paths: [String: [String]] = [:]
+        private let isByName: Bool
 
         /// Throws if the value has no fields. `aliases` are paths of keys, in pydantic's order.
         public init(_ decoder: any Decoder, aliases: [String: [[String]]] = [:]) throws {
             fields = try decoder.container(keyedBy: Key.self)
             // Python sends fields by name, and the alias of one may be the name of another.
-            let isByName = NeutralOrigin.isNeutral(decoder)
+            isByName = NeutralOrigin.isNeutral(decoder)
             for (name, choices) in aliases where !(isByName && fields.contains(Key(name))) {
                 // A path that leads through something other than a map is absent, as in pydantic.
-                paths[name] = choices.first { path in
+                paths[name] = (choices + choices.map { $0.map(Self.camelCase) }).first { path in
                     (try? holder(of: path))?.contains(Key(path[path.count - 1])) == true
                 }
             }
@@ -101,11 +102,24 @@ extension PythonBinding {
             try path.dropLast().reduce(fields) { try $0.nestedContainer(keyedBy: Key.self, forKey: Key($1)) }
         }
 
-        private func contains(_ name: String) -> Bool { paths[name] != nil || fields.contains(Key(name)) }
+        /// The key as `convertFromSnakeCase` gives it to a decoder.
+        private static func camelCase(_ key: String) -> String {
+            let words = key.split(separator: "_").map { $0.lowercased() }
+            guard words.count > 1 else { return key }
+            return words[0] + words.dropFirst().map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined()
+        }
+
+        private func path(of name: String) -> [String]? {
+            if let path = paths[name] { return path }
+            guard !isByName, !fields.contains(Key(name)) else { return nil }
+            return fields.contains(Key(Self.camelCase(name))) ? [Self.camelCase(name)] : nil
+        }
+
+        private func contains(_ name: String) -> Bool { path(of: name) != nil || fields.contains(Key(name)) }
 
         /// A field that must be there.
         public func value<Value: Decodable>(_ name: String) throws -> Value {
-            guard let path = paths[name] else { return try fields.decode(Value.self, forKey: Key(name)) }
+            guard let path = path(of: name) else { return try fields.decode(Value.self, forKey: Key(name)) }
             return try holder(of: path).decode(Value.self, forKey: Key(path[path.count - 1]))
         }
 
@@ -116,7 +130,7 @@ extension PythonBinding {
 
         /// A field that may be absent or `None`.
         public func optional<Value: Decodable>(_ name: String) throws -> Value? {
-            guard paths[name] == nil else { return try value(name) as Value? }
+            guard path(of: name) == nil else { return try value(name) as Value? }
             return try fields.decodeIfPresent(Value.self, forKey: Key(name))
         }
 
@@ -134,7 +148,7 @@ extension PythonBinding {
         /// The fields that are not declared.
         public func others(than known: Set<String>) throws -> [String: DynamicValue] {
             var others: [String: DynamicValue] = [:]
-            let known = known.union(paths.values.map { $0[0] })
+            let known = known.union(known.compactMap { path(of: $0)?.first })
             for key in fields.allKeys where !known.contains(key.stringValue) {
                 others[key.stringValue] = try fields.decode(DynamicValue.self, forKey: key)
             }

@@ -6,7 +6,7 @@ extension Client {
     ///     for try await quote in client.map(Shop.price, over: lines) { print(quote.total) }
     ///     let gross = client.map({ Shop.price(line: $0, tax: 19) }, over: lines)
     ///
-    /// The first call is made at once, and all others must call the same function with the same parameters.
+    /// The first call is made at once, and all others must call the same function.
     /// The other arguments and the errors are those of the `map` that takes a `TaskFunction`.
     public func map<Inputs: Sequence, Value>(
         _ call: @escaping (Inputs.Element) -> TaskCall<Value>, over inputs: Inputs, chunkSize: Int? = nil,
@@ -42,12 +42,20 @@ extension MapRows {
             for _ in 0..<most {
                 guard let first, let call = waiting.take() ?? next() else { return false }
                 let arguments = call.arguments
-                let fits =
-                    hasWholeCalls || (arguments.positional.count == count && arguments.keywords.isEmpty)
+                let fits = hasWholeCalls || (!arguments.positional.isEmpty && arguments.keywords.isEmpty)
                 guard call.function == first.function, fits else {
                     throw IsthmusError.argumentNotEncodable(
                         path: "element \(number)",
-                        problem: "the calls of a map give one function the same parameters: submit this one")
+                        problem: "unlike the first call of the map, it has another function, a keyword or no "
+                            + "argument: submit it by itself")
+                }
+                // An optional argument that is nil is left out, and a chunk has one number of columns.
+                if !hasWholeCalls, arguments.positional.count != rows.columns.count {
+                    guard rows.count == 0 else {
+                        waiting = call
+                        return true
+                    }
+                    rows = MapColumns(width: arguments.positional.count)
                 }
                 var encoder = CallEncoder(call.function, dependencies)
                 try encoder.append(arguments)

@@ -124,6 +124,18 @@ struct OriginTests {
         }
         let page: Ledger.PageOfFee = try read(#"{"items": [], "pageSize": 5, "links": {"next": "b"}}"#)
         #expect(try await ledger.showPage(page: page) == "[] 5 b")
+        let converting = JSONDecoder()
+        converting.keyDecodingStrategy = .convertFromSnakeCase
+        let snakeCase = Data(#"{"items": [], "page_size": 5, "links": {"next": "b"}}"#.utf8)
+        #expect(try converting.decode(Ledger.PageOfFee.self, from: snakeCase) == page)
+        struct Person: Decodable {
+            let name: String?
+
+            init(from decoder: any Decoder) throws {
+                name = try PythonBinding.Reader(decoder).optional("full_name")
+            }
+        }
+        #expect(try converting.decode(Person.self, from: Data(#"{"full_name": "Ann"}"#.utf8)).name == "Ann")
         #expect(try read(#"{"text": "tea"}"#) == Ledger.Query(text: "tea", limit: 10, offset: 5))
         var invoice = try await ledger.invoice()
         #expect(invoice.euros == 2.5 && invoice.token.value == "hidden")

@@ -72,6 +72,15 @@ import Testing
         #expect(exception.traceback.contains("Traceback"))
     }
 
+    @Test(arguments: [false, true]) func `A long list of records comes back whole`(isMarked: Bool)
+        async throws
+    {
+        let made = (0..<50).map { Depot.Invoice(order: $0, total: 0.5) }
+        let back = try await client.submit(Depot.restock(invoices: made, isMarked: isMarked)).value
+        #expect(back == made)
+        #expect(try await client.submit(Depot.marks(invoices: back)).value == (isMarked ? 1 : 0))
+    }
+
     @Test func `A map takes typed calls`() async throws {
         let invoices = try await all(client.map({ Depot.invoice(order: $0, price: 2) }, over: 0..<500))
         #expect(invoices.map(\.total) == (0..<500).map { Double($0 * 2) })
@@ -82,6 +91,14 @@ import Testing
             TaskCall(.python("builtins:round"), 1.256, keywords: ["ndigits": digits], as: Double.self)
         }
         #expect(try await all(client.map(rounding, over: [1, 2])) == [1.3, 1.26])
+    }
+
+    @Test func `The calls of a map may leave out an argument`() async throws {
+        let power = { (modulus: Int?) in
+            modulus.map { TaskCall(.python("builtins:pow"), 2, 5, $0, as: Int.self) }
+                ?? TaskCall(.python("builtins:pow"), 2, 5, as: Int.self)
+        }
+        #expect(try await all(client.map(power, over: [nil, 7, 5, nil], chunkSize: 4)) == [32, 4, 2, 32])
     }
 
     @Test func `A map refuses a call of another function`() async throws {

@@ -16,6 +16,11 @@ def missing_module(name: str | None) -> str:
 
 
 def _supplying() -> str:
+    if "isthmus_bridge.backends.remote" in sys.modules and "_isthmus" not in sys.modules:
+        return (
+            "An engine does not get the client's packages: install the module on its workers, or send it "
+            "with Client(py_modules=[...])."
+        )
     if is_built(sys.executable):
         return (
             "The tasks of this client do not see the worker's packages: add the module's package to the "

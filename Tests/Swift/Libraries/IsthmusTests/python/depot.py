@@ -27,6 +27,16 @@ class Note:
     path: str
 
 
+def restock(invoices: list[Invoice], is_marked: bool) -> list[Invoice]:
+    if is_marked:
+        vars(invoices[-1])["mark"] = 1
+    return invoices
+
+
+def marks(invoices: list[Invoice]) -> int:
+    return sum(hasattr(one, "mark") for one in invoices)
+
+
 def write(note: Note) -> None:
     Path(note.path).write_text(note.text)
 

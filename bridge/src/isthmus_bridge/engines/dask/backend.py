@@ -284,7 +284,8 @@ class DaskBackend(GroupingBackend):
     def send(self, group: Group) -> None:
         data, buffers = group.task
         views = [buffer.raw() for buffer in buffers]
-        is_large = sum(view.nbytes for view in views) + len(data) >= SCATTER_BYTES_MIN
+        # Dask fails to scatter nothing, and only the pickle is large if the client ships large files.
+        is_large = bool(views) and sum(view.nbytes for view in views) + len(data) >= SCATTER_BYTES_MIN
         if is_large or group.references:
             # Do this in the client's event loop, because it takes time.
             self._call(self._send_slowly(self._client, group, views, is_large=is_large))

@@ -185,7 +185,7 @@ def _changed_model(original: Any, value: Returned, changes: dict[str, Any], unse
         if name not in kind.model_fields:
             del original.__pydantic_extra__[name]
         elif name in defaults:
-            vars(original)[name] = defaults[name]
+            _store(original, name, defaults[name])
         else:
             raise TypeError(f"it needs the field {name!r}")
     known = {name: defaults[name] for name in unset if name in defaults} | changes
@@ -198,9 +198,19 @@ def _changed_model(original: Any, value: Returned, changes: dict[str, Any], unse
         # pydantic runs the validators of the models inside it again, so those are taken as they were.
         kept = {id(copies[id(one)]): one for one in _records_in(new) if id(one) in copies}
         known[name] = copy.deepcopy(_holder(trial, name)[name], kept)
-        _holder(original, name)[name] = known[name]
+        _store(original, name, known[name])
         original.__pydantic_fields_set__.add(name)
     return _without_caches(original)
+
+
+def _store(model: Any, name: str, value: Any) -> None:
+    """Assign without validating. The descriptor of a field has to know, or SQLModel would not save it."""
+    if name in type(model).model_fields:
+        # That of a deprecated field refuses.
+        with contextlib.suppress(AttributeError):
+            object.__setattr__(model, name, value)
+            return
+    _holder(model, name)[name] = value
 
 
 def _holder(model: Any, name: str) -> dict[str, Any]:
