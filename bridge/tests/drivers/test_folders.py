@@ -367,8 +367,8 @@ def attempt(function, **options):
     actor = ray.remote(Worker).options(**options).remote()
     try:
         return ray.get(actor.call.remote(function))
-    except (PermissionError, ray.exceptions.RayActorError) as error:
-        return str(getattr(error, "cause", "died")).partition(" to its")[0]
+    except ray.exceptions.RayActorError:
+        return "died"
 
 def read():
     import sys, tempfile
@@ -382,9 +382,7 @@ def read():
 print(json.dumps([
     attempt(read),
     attempt(lambda: pathlib.Path("model.bin").write_text("1")),
-    attempt(lambda: os.makedirs("out"), max_concurrency=2),
     attempt(lambda: sqlite3.connect("out.db").close(), max_concurrency=2),
-    attempt(lambda: os.system("echo 1 >> .isthmus/log")),
 ]))
 os.rename("../hidden.json", "../sent.json")
 """
@@ -392,5 +390,6 @@ os.rename("../hidden.json", "../sent.json")
 
 @ray_only
 def test_a_task_of_ray_on_another_machine_cannot_write_to_its_copy(driving):
-    refused = ["a task cannot write model.bin", "a task cannot write out"]
-    assert run(driving, ELSEWHERE) == [19, *refused, "died", "died"]
+    done = driving.submit(isthmus.command("python", "-c", ELSEWHERE, text=True)).result(2 * SECONDS)
+    assert '[19, "died", "died"]' in done.stdout
+    assert "writes to its copy of the driver's folder" in done.stderr

@@ -21,7 +21,7 @@ __all__ = ["check"]
 _FILE: Final = re.compile(r"(?:-[rc]|--requirement|--constraint)[\s=]*(.+)")
 _OF_INSTALLING: Final = re.compile(r"-[if]|--(?!editable|group)")
 """These options say only where and how packages are found."""
-_ADVICE: Final = 'submit the task with backend="native"'
+_ADVICE: Final = 'submit it with backend="native"'
 
 
 def check(request: str) -> None:

@@ -203,8 +203,8 @@ def _explaining_crashes(usual: Any) -> Any:
             return usual(*args, **settings)
         except (RayActorError, WorkerCrashedError):
             sys.stderr.write(
-                "isthmus: a worker on another machine also ends if compiled code or a child process writes "
-                "to its copy of the driver's folder. Return such data, or write it to shared storage\n"
+                "isthmus: a worker on another machine is also killed if a task writes to its copy of the "
+                "driver's folder. Return such data, or write it to shared storage or a temporary folder\n"
             )
             raise
 

@@ -150,26 +150,13 @@ def _enter(run: dict[str, Any], copy: str) -> None:
 
 
 def _refuse_writes(copy: str) -> None:
-    """Nobody would ever read a file in this copy. Permissions would not stop a worker that runs as root."""
+    """Let Linux end this worker at a write to the copy, which nobody would ever read.
 
-    def refuse(event: str, arguments: tuple[Any, ...]) -> None:
-        is_opened = event == "open" and arguments[2] & (os.O_WRONLY | os.O_RDWR)
-        if not is_opened and (event != "os.mkdir" or os.path.isdir(arguments[0])):
-            return
-        target = arguments[0]
-        path = "" if isinstance(target, int) else os.path.abspath(os.fsdecode(target))
-        if path.startswith(copy + os.sep) and _CACHE not in path:
-            raise PermissionError(
-                f"a task cannot write {os.path.relpath(path, copy)} to its machine's copy of the driver's "
-                "folder, where the driver does not see it. Return the data, or write it to shared storage"
-            )
-
+    Ray calls nothing at the end of a task, and permissions would not stop a worker that runs as root.
+    """
     folders = [path for path, _, _ in os.walk(copy) if _CACHE not in path]
     for folder in folders:
         os.makedirs(os.path.join(folder, _CACHE), exist_ok=True)
-    sys.addaudithook(refuse)
-    # Compiled code and child processes pass by the hook, and Ray calls nothing at the end of a task. So
-    # Linux ends this worker at such a write, before the task can report success.
     if sys.platform == "linux":
         for folder in folders:
             descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
