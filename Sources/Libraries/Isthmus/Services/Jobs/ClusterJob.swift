@@ -147,7 +147,7 @@ public struct ClusterJob<Value: Decodable & Sendable>: Sendable {
         try await result(as: Value.self, timeout: timeout)
     }
 
-    /// Like ``result(timeout:)``, for a value of another type.
+    /// Like `result(timeout:)`, for a value of another type.
     public func result<Other: Decodable & Sendable>(as type: Other.Type, timeout: Duration? = nil)
         async throws
         -> Other

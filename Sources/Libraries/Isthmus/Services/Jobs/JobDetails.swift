@@ -64,7 +64,7 @@ extension ClusterJob {
     /// Deletes a finished job. Throws `ServiceError` if it has not ended.
     public func delete() async throws { _ = try changed(await alone.change("delete")) }
 
-    /// See ``JobSelection/update(to:)``. Throws `ServiceError` with the reason if it cannot be changed.
+    /// See `JobSelection.update(to:)`. Throws `ServiceError` with the reason if it cannot be changed.
     @discardableResult public func update(to function: TaskFunction) async throws -> Bool {
         try changed(await alone.update(to: function))
     }
