@@ -19,6 +19,7 @@ struct WorkTuple {
         case hostEnds = 8
         case stopGuest = 9
         case replaced = 10
+        case swiftFunction = 11
     }
 
     let bufferType: AttachmentBuffer.TypeObject
@@ -33,7 +34,7 @@ struct WorkTuple {
             try python.set(rest, 0, python.int(Int(function.definition.codec.rawValue)))
             try python.set(rest, 1, buffers(function.definition, function.record, python))
             return try tuple(
-                .function, function.session, function.function,
+                function.kind == .swift ? .swiftFunction : .function, function.session, function.function,
                 main(function.definition, function.record, python), rest, python)
         case .setup(let setup):
             let rest = try python.tuple(2)

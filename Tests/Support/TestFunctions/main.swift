@@ -96,6 +96,11 @@ registry.register("prepared") { () in prepared.withLock { $0 } }
 registry.register("preparedInside") { () async throws -> String in
     try await TaskContext.current!.client.submit(.swift("prepared"), as: String.self).value
 }
+registry.register("callPython") { (path: String, depth: Int) async throws -> [String] in
+    let client = try await TaskContext.current!.client
+    let task = try await client.submit(.python(path), depth, as: [String].self).value
+    return try await task + client.enqueue(.python(path), 0).result(as: [String].self)
+}
 registry.register("later") { (date: Date, seconds: Double) in date.addingTimeInterval(seconds) }
 registry.register("echo") { (value: DynamicValue) in value }
 registry.register("draw", parameters: ["weights", "count"]) { (_: [String: Int], count: Int?) in

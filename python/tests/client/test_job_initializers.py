@@ -120,3 +120,42 @@ def test_what_a_task_starts_has_the_initializer_which_runs_once_in_a_process(cli
 def test_what_a_swift_function_submits_has_the_swift_initializer(client):
     with isthmus.Client(client.address, initializer=isthmus.swift("prepare"), initargs=("nested",)) as own:
         assert own.submit(isthmus.swift("preparedInside")).result(DEADLINE_SECONDS) == "nested"
+
+
+RELAY = """
+import os, isthmus
+
+def region(depth):
+    found = [os.environ.get("REGION", "unset")]
+    if depth:
+        found += isthmus.get_client().submit(isthmus.swift("callPython"), "relay:region", depth - 1).result()
+    return found
+"""
+
+
+def test_a_python_initializer_passes_through_swift_and_runs_once_in_a_process(client, tmp_path):
+    import numpy as np
+
+    def set_up(region, weights):
+        (tmp_path / str(os.getpid())).touch(exist_ok=False)
+        weights += 1
+        os.environ["REGION"] = f"{region} {weights.sum():.0f}"
+
+    (tmp_path / "relay.py").write_text(RELAY)
+    given = {"initializer": set_up, "initargs": ("eu", np.zeros(50_000))}
+    with isthmus.Client(client.address, py_modules=[tmp_path / "relay.py"], **given) as own:
+        regions = own.submit(isthmus.swift("callPython"), "relay:region", 2).result(DEADLINE_SECONDS)
+        assert regions == ["eu 50000"] * 6
+        job = own.enqueue(isthmus.swift("callPython"), "relay:region", 1)
+        assert job.result(DEADLINE_SECONDS) == ["eu 50000"] * 4
+
+
+def test_a_swift_initializer_passes_through_python(client):
+    def ask():
+        nested = isthmus.get_client()
+        prepared = isthmus.swift("prepared")
+        return [nested.submit(prepared).result(), nested.enqueue(prepared).result()]
+
+    for text, start in (("through a task", isthmus.Client.submit), ("through a job", isthmus.Client.enqueue)):
+        with isthmus.Client(client.address, initializer=isthmus.swift("prepare"), initargs=(text,)) as own:
+            assert start(own, ask).result(DEADLINE_SECONDS) == [text] * 2

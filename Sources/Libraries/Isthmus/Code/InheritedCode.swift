@@ -13,8 +13,8 @@ struct InheritedCode: Sendable {
     var program: UInt64
     /// The session, and those from which it descends. They share their folder.
     var family: Set<UInt64> = []
-    /// The name of its Swift initializer, and the encoded arguments.
-    var initializer: String?
+    /// Its initializer in either language, and the encoded arguments.
+    var initializer: TaskFunction?
     var initializerArguments: [UInt8] = []
     /// Why a part of it is unknown.
     var problem: String?
@@ -25,13 +25,17 @@ struct InheritedCode: Sendable {
         bySession.withLock { $0[session] } ?? InheritedCode(program: session.rawValue)
     }
 
-    /// Takes a call of `isthmus_bridge.runtime.shipping.sessions.set_up`, the only Python setup that
-    /// arrives here.
-    static func take(_ setup: ReceivedSetup) {
+    /// Takes a Python setup: the one that brings the code, or the initializer.
+    static func take(_ setup: ReceivedSetup, calling function: ReceivedFunction) {
         var code = of(setup.session)
+        let start = function.record.bytes(of: function.definition).prefix(96)
         do {
-            var decoder = CallDecoder(setup)
-            try code.add(try decoder.arguments(), of: setup.session)
+            if CodeSetupName.prefixes.contains(where: { start.contains($0.utf8) }) {
+                var decoder = CallDecoder(setup)
+                try code.add(try decoder.arguments(), of: setup.session)
+            } else {
+                try code.keepPythonInitializer(function, setup)
+            }
         } catch {
             code.problem = "\(error)"
         }
@@ -41,7 +45,7 @@ struct InheritedCode: Sendable {
 
     static func keep(initializer name: String, _ setup: ReceivedSetup) {
         var code = of(setup.session)
-        code.initializer = name
+        code.initializer = .swift(name)
         code.initializerArguments = setup.record.bytes(of: setup.arguments)
         bySession.withLock { $0[setup.session] = code }
     }
@@ -54,7 +58,7 @@ struct InheritedCode: Sendable {
     func makeInitializer() throws -> TaskInitializer? {
         guard let initializer else { return nil }
         let encoding = try NeutralEncoding(payload: try NeutralValue(viewing: .array(initializerArguments)))
-        return TaskInitializer(.swift(initializer), call: EncodedCall(encoding: encoding, dependencies: []))
+        return TaskInitializer(initializer, call: EncodedCall(encoding: encoding, dependencies: []))
     }
 
     /// Whether one client can submit the tasks of both.
@@ -63,6 +67,28 @@ struct InheritedCode: Sendable {
             && environment == other.environment && hasWorkingDirectory == other.hasWorkingDirectory
             && files == other.files && initializer == other.initializer
             && initializerArguments == other.initializerArguments
+    }
+
+    /// The initializer may be a pickle, so its bytes become arguments of a function that loads them.
+    private mutating func keepPythonInitializer(_ function: ReceivedFunction, _ setup: ReceivedSetup) throws {
+        func whole(_ payload: ReceivedPayload, of record: ReceivedRecord) -> NeutralValue {
+            let buffers = record.buffers(of: payload).map { NeutralValue.bytes($0.copy()) }
+            return .array([
+                NeutralValue(payload.codec.rawValue), .bytes(record.bytes(of: payload)), .array(buffers),
+            ])
+        }
+        let inherit = TaskFunction(
+            form: .importPath("isthmus_bridge.tasks.setup:inherit"), keepsResult: false)
+        initializer = inherit
+        let isInherited = try function.record.bytes(of: function.definition) == inherit.definition()
+        if isInherited, setup.arguments.codec == .neutral {
+            initializerArguments = setup.record.bytes(of: setup.arguments)
+            return
+        }
+        initializerArguments = try NeutralValue.array([
+            NeutralValue(setup.session.rawValue), whole(function.definition, of: function.record),
+            whole(setup.arguments, of: setup.record),
+        ]).encoded()
     }
 
     private mutating func add(_ call: CallArguments, of session: SessionID) throws {

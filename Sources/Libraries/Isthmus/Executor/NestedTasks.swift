@@ -5,8 +5,8 @@ import Posix
 import TaskModel
 
 extension TaskContext {
-    /// A client of the cluster that runs this task. Its Python tasks have the files, packages and environment
-    /// of this task's client, and its Swift tasks have the initializer. The tasks in this process that have
+    /// A client of the cluster that runs this task. It has the files, packages, environment and initializer
+    /// of this task's client. The tasks in this process that have
     /// the same share it. While a task awaits others, its slot is available, so tasks nest to any depth.
     ///
     /// - Throws: `IsthmusError.connection` if the scheduler cannot be reached from this process;

@@ -41,6 +41,8 @@ final class SwiftExecutor: Sendable {
     /// What the worker has told this executor about sessions and devices.
     struct Known {
         var definitions: [FunctionKey: Definition] = [:]
+        /// The Python functions of setups, which are only passed on to nested clients.
+        var pythonFunctions: [FunctionKey: ReceivedFunction] = [:]
         /// Sessions whose initializer threw, with the error text.
         var broken: [SessionID: String] = [:]
         /// The name and the arguments of each session's initializer, which count for cached results.
@@ -148,15 +150,19 @@ final class SwiftExecutor: Sendable {
         switch work {
         case .function(let function):
             let key = FunctionKey(session: function.session, function: function.function)
+            known.pythonFunctions[key] = function.kind == .python ? function : nil
             known.definitions[key] = definition(of: function)
             known.definitions[key]?.isOfJobs = function.record.flags & Record.isOfJobs != 0
         case .setup(let setup):
             let key = FunctionKey(session: setup.session, function: setup.function)
-            // Initializers without a definition here are Python functions.
-            guard let name = known.definitions[key]?.name else { return InheritedCode.take(setup) }
+            if let function = known.pythonFunctions[key] {
+                return InheritedCode.take(setup, calling: function)
+            }
+            guard let name = known.definitions[key]?.name else { return }
             if let problem = problem(of: setup, name, &known) { known.broken[setup.session] = problem }
         case .forgetSession(let session):
             known.definitions = known.definitions.filter { $0.key.session != session }
+            known.pythonFunctions = known.pythonFunctions.filter { $0.key.session != session }
             known.broken[session] = nil
             known.initializers[session] = nil
             InheritedCode.forget(session)

@@ -40,9 +40,7 @@ struct ServiceJob {
         // A Swift function needs the Python code for its steps and nested tasks. A plain command has none.
         let hasNestedTasks = function.kind != .command || options.placement.drives != nil || mayDrive
         if hasNestedTasks { try keepCode(of: session, options) }
-        if let initializer = session.initializer, hasNestedTasks || initializer.function.kind == .command {
-            try keep(initializer)
-        }
+        if hasNestedTasks, let initializer = session.initializer { try keep(initializer) }
         guard setupDigests.isEmpty || values.byteCount <= Limits.serviceValueBytesMax else {
             throw .limit(
                 "\(function) takes \(values.byteCount) bytes with this client's initializer, and the "

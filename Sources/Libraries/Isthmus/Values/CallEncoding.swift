@@ -231,11 +231,15 @@ public struct TaskInitializer: Sendable {
 
     /// Encodes the arguments in the same way as `submit`.
     ///
-    /// - Throws: `IsthmusError.argumentNotEncodable` or `limit`.
+    /// - Throws: `IsthmusError.argumentNotEncodable`, `limit`, or `invalidFunction` for a command.
     public init<each Argument: Encodable>(
         _ function: TaskFunction, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:]
     ) throws {
+        guard function.kind != .command else {
+            throw IsthmusError.invalidFunction(
+                "a command is no initializer: submit it, or call it from a function")
+        }
         var call = CallEncoder(function)
         for argument in repeat each arguments { try call.append(argument) }
         self.function = function

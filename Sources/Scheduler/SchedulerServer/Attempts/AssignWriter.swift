@@ -212,11 +212,10 @@ final class AssignWriter: Part {
         for position in client.defined.setups.indices {
             let setup = client.defined.setups[position]
             if setup.sentTo.contains(worker.handle) { continue }
-            // A Swift function passes the session's code on to the Python tasks that it submits.
-            guard
-                functions[setup.function].kind == kind
-                    || kind == .swift && CodeSetupName.matches(functions.name(setup.function))
-            else { continue }
+            // A function passes the setups of the other language on to the tasks that it submits.
+            guard functions[setup.function].kind == kind || kind != .command && worker.about.isNative else {
+                continue
+            }
             client.defined.noteSetup(at: position, sentTo: worker.handle)
             introduce(setup.function, of: client, to: worker)
             worker.link.beginRecord(.workerSetup)

@@ -179,10 +179,15 @@ struct KeptDefinitions: ~Copyable {
     }
 
     /// Whether executors of this kind get the setups with this function. Function 0 is always a Python
-    /// function. A Swift executor gets a session's code for the Python tasks that its functions submit.
+    /// function. An executor gets the code and the initializer of the other language too, for the tasks
+    /// that its functions submit.
     private func isWanted(_ row: FunctionRow, by kind: ExecutorKind) -> Bool {
         guard row < functions.count, let definition = functions[Int(row)] else { return kind == .python }
-        return definition.functionKind == kind || kind == .swift && definition.definesCodeSetup
+        switch (kind, definition.functionKind) {
+        case (.swift, .python): return definition.definesCodeSetup || !definition.definesOwnSetup
+        case (.python, .swift): return true
+        default: return definition.functionKind == kind
+        }
     }
 
     mutating func forget(_ session: SessionID) {

@@ -34,6 +34,7 @@ from isthmus_bridge.executors.work import (
     REPLACED,
     SETUP,
     SHUTDOWN,
+    SWIFT_FUNCTION,
     THREAD_HOST,
     Work,
 )
@@ -241,8 +242,9 @@ class Executor:
             self._fail(endings.no_memory(rest))
         elif kind == HOST_ENDS:
             self._end_host()
-        elif kind == FUNCTION:
-            self._functions.define(session, function, (rest[0], payload, rest[1]))
+        elif kind in {FUNCTION, SWIFT_FUNCTION}:
+            holder = self._functions if kind == FUNCTION else self._setups
+            holder.define(session, function, (rest[0], payload, rest[1]))
         elif kind == SETUP and self._actor_of in {None, session}:
             # Other callers of an actor must not change its folder or its environment.
             self._set_up(session, function, (rest[0], payload, rest[1]))

@@ -19,6 +19,7 @@ NO_MEMORY = 7
 HOST_ENDS = 8
 STOP_GUEST = 9
 REPLACED = 10
+SWIFT_FUNCTION = 11
 #: Stands for the work None.
 SHUTDOWN = -1
 

@@ -9,18 +9,18 @@ from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.runtime import authkey, client_program
 from isthmus_bridge.runtime.imports import history
-from isthmus_bridge.runtime.shipping.sessions import FORMAT, tenants
+from isthmus_bridge.runtime.shipping.sessions import FORMAT, Tenant, tenants
 from isthmus_bridge.tasks.calls import Functions, Payload, load_arguments
 from isthmus_bridge.tasks.errors import Failure, describe
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
-__all__ = ["Setups", "inherit", "is_shipment"]
+__all__ = ["Setups", "inherit", "is_shipment", "writable_copy"]
 
 _MARK = FORMAT.encode()
 _MARK_END = 48
-"""In both codecs, a short first argument lies within this many bytes."""
+"""In both codecs, a short first argument or the name of a module lies within this many bytes."""
 RETRY_SECONDS = 10.0
 """After so long, an initializer that the machine has failed is worth a new process, as a failed build is."""
 
@@ -36,11 +36,32 @@ def inherit(session: int, definition: Payload, arguments: Payload) -> None:
     It is passed on as it has arrived, because a call may leave globals that cannot be pickled.
     """
     functions = Functions()
-    functions.define(session, 1, definition)
+    functions.define(session, 1, writable_copy(definition))
     call = functions.load(session, 1)
-    _, args, kwargs = load_arguments(session, arguments, (), with_callable=False)
+    _, args, kwargs = load_arguments(session, writable_copy(arguments), (), with_callable=False)
     functions.share_with_initializer(session, 1)
     call(*args, **kwargs)
+
+
+def writable_copy(payload: Payload) -> Payload:
+    """A payload that owns its memory, and whose arrays can be changed as those of any initializer."""
+    codec, data, buffers = payload
+    return codec, bytes(data), [bytearray(one) for one in buffers]
+
+
+def _original(inherited: Sequence[Any]) -> tuple[Any, ...]:
+    """The arguments of the innermost `inherit`. Swift cannot look into a pickle, so it adds one around it."""
+    session, definition, arguments = inherited
+    if __name__.encode() not in bytes(memoryview(definition[1])[:_MARK_END]):
+        return tuple(inherited)
+    return _original(load_arguments(session, arguments, (), with_callable=False)[1])
+
+
+def _lasting_tenant(session: int) -> Tenant:
+    tenant = tenants.of(session)
+    tenants.by_session[session] = tenant
+    tenants.use(tenant)
+    return tenant
 
 
 class Setups:
@@ -49,15 +70,23 @@ class Setups:
     def __init__(self, functions: Functions) -> None:
         self._functions = functions
         self.broken: dict[int, Failure] = {}
+        self._swift_functions: dict[tuple[int, int], bytes] = {}
         self._retry_at: dict[int, float] = {}
         self._runners: dict[int, int] = {}
         """For the session that owns an initializer, the session for which it has run in this process."""
+
+    def define(self, session: int, function: int, definition: Payload) -> None:
+        """Keep the definition of a Swift initializer, which is only passed on to nested clients."""
+        self._swift_functions[session, function] = bytes(definition[1])
 
     def run(self, session: int, function: int, arguments: Payload) -> int:
         """Run the initializer, unless it has run here for a related session. A failure is stored, not raised.
 
         Returns the session for which it has run.
         """
+        if (definition := self._swift_functions.get((session, function))) is not None:
+            _lasting_tenant(session).swift_initializer = (definition, bytes(arguments[1]))
+            return session
         # The process must not get a part of a session's code.
         if is_shipment(arguments) and session in self.broken:
             return session
@@ -75,7 +104,7 @@ class Setups:
             is_own = call is authkey.use or call is client_program.describe or is_shipment(arguments)
             if function and not is_own:
                 own = (session, self._functions.definition(session, function), arguments)
-                runner = self._pass_on(session, tuple(args) if call is inherit else own)
+                runner = self._pass_on(session, _original(args) if call is inherit else own)
             if runner == session:
                 call(*args, **kwargs)
             elif runner in self.broken:
@@ -91,10 +120,7 @@ class Setups:
         # A task on an engine has no client.
         if "_isthmus" not in sys.modules:
             return session
-        tenant = tenants.of(session)
-        tenants.by_session[session] = tenant
-        tenant.initializer = initializer
-        tenants.use(tenant)
+        _lasting_tenant(session).initializer = initializer
         return self._runners.setdefault(initializer[0], session)
 
     def _fail(self, session: int, error: BaseException) -> None:
@@ -112,4 +138,5 @@ class Setups:
         """Drop the state of a session."""
         self.broken.pop(session, None)
         self._retry_at.pop(session, None)
+        self._swift_functions = {key: one for key, one in self._swift_functions.items() if key[0] != session}
         self._runners = {owner: runner for owner, runner in self._runners.items() if runner != session}

@@ -11,20 +11,27 @@ from .._tasks.shipping import shipment
 from .._tasks.shipping.nested import tenant_at
 from .._tasks.submitter import Submitter
 from .._values import command
-from .._values.pickling.packing import neutral_arguments, pack
+from .._values.pickling.packing import EncodedCall, neutral_arguments, pack
 from ..options import SwiftFunction
 
 
 def of_running_task(address: str) -> tuple[Callable[..., object], tuple[Any, ...]] | None:
     """The initializer of the running task with its arguments, if this is the address of its cluster."""
     tenant = tenant_at(address)
-    if tenant is None or not tenant.initializer:
+    if tenant is None:
         return None
-    from isthmus_bridge.tasks.setup import inherit
+    if tenant.swift_initializer is not None:
+        from isthmus_bridge.values import neutral
+
+        definition, arguments = tenant.swift_initializer
+        named = neutral.unpack(memoryview(definition))
+        return SwiftFunction(named if isinstance(named, str) else named["name"]), (EncodedCall(arguments),)
+    if not tenant.initializer:
+        return None
+    from isthmus_bridge.tasks.setup import inherit, writable_copy
 
     session, *payloads = tenant.initializer
-    copies = [(codec, bytes(data), [bytearray(one) for one in buffers]) for codec, data, buffers in payloads]
-    return inherit, (session, *copies)
+    return inherit, (session, *map(writable_copy, payloads))
 
 
 def set_up(

@@ -47,6 +47,8 @@ class Tenant:
         self.tasks_left: int | None = None
         self.initializer: tuple[Any, ...] = ()
         """The arguments of `tasks.setup.inherit`, if it has a Python initializer."""
+        self.swift_initializer: tuple[bytes, bytes] | None = None
+        """The encoded definition and arguments, if it has a Swift initializer."""
 
 
 class Tenants:

@@ -199,6 +199,12 @@ def pack_futures(
     return only_dependencies(len(futures)), [], dependencies
 
 
+class EncodedCall(NamedTuple):
+    """As the only argument, this stands for all arguments of a call, as another client has encoded them."""
+
+    data: bytes
+
+
 def neutral_arguments(
     client: PickleOwner,
     args: tuple[Any, ...],
@@ -215,6 +221,8 @@ def neutral_arguments(
     """
     from isthmus_bridge.values import neutral
 
+    if args and type(args[0]) is EncodedCall:
+        return Packed(args[0].data, [], [])
     found: dict[int, int] = {}
 
     def dependency(value: Any) -> int | None:
