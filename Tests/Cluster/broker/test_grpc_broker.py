@@ -20,6 +20,8 @@ from hypothesis import strategies as st
 from kit.cluster import ROOT, eventually, temporary_cluster
 from kit.grpc_broker import PROTOS, SECONDS, Broker, decode, messages, service_code
 
+from isthmus_bridge.values.neutral import Packed
+
 Code = grpc.StatusCode
 Value = messages.Value
 #: An array of two bytes, which has no form in JSON.
@@ -172,6 +174,16 @@ def test_what_json_lacks_follows_the_conventions(broker, name):
         "times": ["1969-12-31T23:59:59.999999Z", "2026-03-01T03:00:00.000042Z"],
     }
     assert consumer.get().value == Value(raw=b"whole")
+
+
+def test_the_origin_of_a_record_is_neither_taken_nor_given(shared, broker, name):
+    labels = {"origin": msgpack.ExtType(8, b"."), "changed": []}
+    message = msgpack.packb([{"isthmus.labelled": [{"cents": 300}, labels]}])
+    assert refusal(broker.put, name, Value(msgpack=message)).code() == Code.INVALID_ARGUMENT
+    with shared.client() as client:
+        # Swift writes a record from Python in this way.
+        client.queue(name, codec="neutral").put(Packed(message))
+    assert decode(broker.consume(name).get().value) == [{"cents": 300}]
 
 
 def test_a_wrong_value_is_refused_with_all_of_its_call(broker, name):

@@ -5,7 +5,7 @@ import functools
 import html
 import threading
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
@@ -91,6 +91,17 @@ class Session(pydantic.BaseModel):
     _lock: object = pydantic.PrivateAttr(default_factory=threading.Lock)
 
 
+class Quota(pydantic.BaseModel):
+    size: int
+    check: Callable[[int], bool] | None = None
+    owner: str | None = None
+    days: int = 30
+
+
+def given_fields(quota: Quota) -> list[str]:
+    return sorted(quota.model_fields_set)
+
+
 def invoice() -> Invoice:
     made = Invoice(
         cents=2.5,
@@ -130,6 +141,28 @@ def differences(value: Invoice) -> list[str]:
 
     old, new = parts(invoice()), parts(value)
     return [f"{name}: {new.get(name)}" for name in old | new if old.get(name) != new.get(name)]
+
+
+def report(value: Invoice) -> None:
+    import isthmus
+
+    isthmus.current().queue("ledger differences").put(differences(value))
+
+
+def send_invoice(name: str) -> None:
+    import isthmus
+
+    isthmus.current().queue(name).put(invoice())
+    isthmus.current().cache(name).put("from Python", invoice())
+
+
+def take_fields(name: str) -> list[str]:
+    import isthmus
+
+    message = isthmus.current().queue(name).get(timeout=30)
+    message.ack()
+    stored = isthmus.current().cache(name).get("from Swift")
+    return [f"{type(one).__name__} {one['cents']}" for one in (message.value, stored)]
 
 
 def page() -> Page[Fee]:

@@ -44,9 +44,9 @@ def test_a_stored_origin_is_read():
     assert restored == ParseResult("https", "example.org", "/b", "", "", "")
 
 
-def test_a_message_may_not_have_an_origin():
-    with pytest.raises(neutral.NeutralError, match="extension type 8"):
-        neutral.unpack(STORED)
+def test_a_reader_of_messages_gets_the_fields_and_never_the_origin():
+    assert type(neutral.unpack(STORED)) is dict
+    assert neutral.unpack(b"\xd4\x08.") is None
     forged = {LABELLED: [{"name": "a"}, {"origin": pickle.dumps(Fraction(1)), "changed": []}]}
     assert type(neutral.unpack(neutral.pack(forged))) is dict
     with pytest.raises(TypeError, match="cannot come back"):

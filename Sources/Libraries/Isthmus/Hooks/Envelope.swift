@@ -88,7 +88,7 @@ struct Envelope: Codable, Sendable {
     }
 
     /// Decodes neutral arguments or a message; nil if they have no envelope.
-    static func open(_ buffer: NeutralBuffer, isMessage: Bool = false) throws(NeutralError) -> (
+    static func open(_ buffer: NeutralBuffer, hasOrigins: Bool = true) throws(NeutralError) -> (
         Envelope, NeutralValue
     )? {
         guard buffer.count > alignment else { return nil }
@@ -112,7 +112,7 @@ struct Envelope: Codable, Sendable {
         }
         let fields = try NeutralValue(decoding: buffer.withBytes { $0.copied(body) })
         let rest = rest(of: buffer, from: end)
-        let value = try isMessage ? NeutralValue(decoding: rest.array) : NeutralValue(viewing: rest)
+        let value = try hasOrigins ? NeutralValue(viewing: rest) : NeutralValue(decoding: rest.array)
         return (try NeutralReading<Envelope>().read(fields), start == 0 ? value : .array([value]))
     }
 

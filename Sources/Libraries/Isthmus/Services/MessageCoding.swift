@@ -5,9 +5,14 @@ import Wire
 struct MessageCoding<Value: Codable & Sendable>: Sendable {
     private let reading = NeutralReading<Value>()
     private let writing = NeutralWriting<Value>()
+    /// Whether records keep their origins. Those are pickles, so only the cluster's own broker has them,
+    /// which refuses them from writers that may not run code.
+    private let hasOrigins: Bool
+
+    init(hasOrigins: Bool = false) { self.hasOrigins = hasOrigins }
 
     func encode(_ value: Value, after envelope: [UInt8] = []) throws -> EncodedValue {
-        let encoding = try writing.encodeWhole(value, as: "the message")
+        let encoding = try writing.encodeWhole(value, as: "the message", hasOrigins: hasOrigins)
         let count = envelope.count + encoding.count
         guard count <= Limits.serviceValueBytesMax else {
             throw ServiceError(
@@ -39,7 +44,7 @@ struct MessageCoding<Value: Codable & Sendable>: Sendable {
     func open(_ payload: EncodedValue) throws(NeutralError) -> (value: Value, envelope: Envelope?) {
         let payload = try payload.withoutPickle()
         guard payload.codec == .neutral,
-            let (envelope, value) = try Envelope.open(.array(payload.bytes), isMessage: true)
+            let (envelope, value) = try Envelope.open(.array(payload.bytes), hasOrigins: hasOrigins)
         else {
             return (try decode(payload), nil)
         }
@@ -47,19 +52,19 @@ struct MessageCoding<Value: Codable & Sendable>: Sendable {
     }
 
     func decode(_ payload: EncodedValue) throws(NeutralError) -> Value {
-        switch payload.codec {
-        case .raw: try reading.read(.bytes(payload.bytes))
-        case .neutral, .pickle: try reading.read(NeutralValue(decoding: payload.withoutPickle().bytes))
-        }
+        guard payload.codec != .raw else { return try reading.read(.bytes(payload.bytes)) }
+        let bytes = try payload.withoutPickle().bytes
+        return try reading.read(
+            hasOrigins ? NeutralValue(viewing: .array(bytes)) : NeutralValue(decoding: bytes))
     }
 }
 
 extension NeutralWriting {
     /// Encodes a value that a service keeps, and that so cannot refer to tasks.
-    func encodeWhole(_ value: T, as what: String) throws -> NeutralEncoding {
+    func encodeWhole(_ value: T, as what: String, hasOrigins: Bool) throws -> NeutralEncoding {
         var dependencies: NeutralDependencies?
         func collect() -> NeutralDependencies {
-            let made = NeutralDependencies()
+            let made = NeutralDependencies(forSwift: hasOrigins)
             dependencies = made
             return made
         }

@@ -23,7 +23,7 @@ enum ValueForm {
 
     /// The value in this form, or `unreadable` with the reason.
     func value(of payload: EncodedValue) -> BrokerValue {
-        let payload = payload.withoutContext
+        let payload = payload.withoutContext.withoutOrigins
         switch (payload.codec, self) {
         case (.raw, _): return .with { $0.raw = Data(payload.bytes) }
         case (.neutral, .msgpack): return .with { $0.msgpack = Data(payload.bytes) }

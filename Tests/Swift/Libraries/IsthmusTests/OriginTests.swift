@@ -55,10 +55,42 @@ struct OriginTests {
         #expect(try await ledger.differences(value: received) == [])
     }
 
-    @Test func `A message has the fields of a record, and not its pickle`() async throws {
+    @Test func `A record comes back through a queue, a topic and the cache`() async throws {
         let queue = client.queue("invoices", of: Ledger.Invoice.self)
-        try await queue.put(ledger.invoice())
-        #expect(try await queue.get(timeout: .seconds(30)).value.cents == 250)
+        let cache = try await client.cache("invoices", of: Ledger.Invoice.self)
+        let topic = client.topic("invoices", of: Ledger.Invoice.self)
+        var subscription = try await topic.subscribe().makeAsyncIterator()
+        let made = try await ledger.invoice()
+        try await ledger.sendInvoice(name: "invoices")
+        try await queue.put(made)
+        try await cache.put("from Swift", made)
+        try await topic.publish(made)
+        var received = [try await subscription.next()]
+        for key in ["from Python", "from Swift"] {
+            let message = try await queue.get(timeout: .seconds(30))
+            message.ack()
+            received += [message.value, try await cache.get(key)]
+        }
+        for invoice in received { #expect(try await ledger.differences(value: #require(invoice)) == []) }
+        try await queue.put(made)
+        #expect(try await ledger.takeFields(name: "invoices") == ["dict 250", "dict 250"])
+    }
+
+    @Test func `A served function gets the record that Swift has put into its queue`() async throws {
+        let queue = client.queue("served invoices", of: Ledger.Invoice.self)
+        try await queue.serve(.python("ledger:report", hints: true))
+        var invoice = try await ledger.invoice()
+        invoice.note = "<"
+        try await queue.put(invoice)
+        let reports = client.queue("ledger differences", of: [String].self)
+        #expect(try await reports.get(timeout: .seconds(30)).value == ["note: '&lt;'"])
+        try await queue.delete()
+    }
+
+    @Test func `A model that is a handle gets only the fields that Swift has given`() async throws {
+        let cleared = try await Ledger.Quota(client, size: 1, owner: nil)
+        #expect(try await ledger.givenFields(quota: cleared) == ["owner", "size"])
+        #expect(try await ledger.givenFields(quota: Ledger.Quota(client, size: 1)) == ["size"])
     }
 
     @Test func `An assigned field is validated once, and keeps what Swift cannot express`() async throws {

@@ -1,3 +1,4 @@
+import Foundation
 import Isthmus
 import TestSupport
 import TestTraits
@@ -32,16 +33,58 @@ import Testing
         }
     }
 
-    @Test(.needs(.packages("distributed")))
-    func `A typed call brings its module to an engine`() async throws {
+    @Test(.needs(.packages("distributed", "ray")), arguments: ["dask", "ray"])
+    func `A typed call brings its module to an engine`(engine: String) async throws {
+        try await checkTypedCalls(on: engine, at: "\(engine)?slots=1")
+    }
+
+    @Test(.needs(.packages("celery")), .needs(.redis))
+    func `A typed call brings its module to Celery`() async throws {
+        let folder = URL.temporaryDirectory.appending(path: "isthmus-celery-\(getpid())")
+        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(at: folder) }
+        let socket = folder.appending(path: "socket").path
+        let address = "'redis+socket://\(socket)'"
+        try "import celery\napp = celery.Celery(broker=\(address), backend=\(address))\n"
+            .write(to: folder.appending(path: "clinic.py"), atomically: true, encoding: .utf8)
+        // Safe: the suite runs alone, so no other thread reads the environment.
+        unsafe setenv("PYTHONPATH", folder.path, 1)
+        defer { unsafe unsetenv("PYTHONPATH") }
+        var servers: [Process] = []
+        defer {
+            for server in servers.reversed() {
+                kill(server.processIdentifier, SIGKILL)
+                server.waitUntilExit()
+            }
+        }
+        let worker = "-m celery -A clinic worker -P solo -I isthmus_bridge.engines.celery.task"
+        for (program, arguments) in [
+            (Machine.redisServer, ["--port", "0", "--unixsocket", socket]),
+            (Build.python, worker.split(separator: " ").map(String.init)),
+        ] {
+            let server = Process()
+            (server.executableURL, server.arguments) = (program.map { URL(filePath: $0) }, arguments)
+            (server.standardOutput, server.standardError) = (FileHandle.nullDevice, FileHandle.nullDevice)
+            try server.run()
+            servers.append(server)
+            try await eventually("Redis listens") { FileManager.default.fileExists(atPath: socket) }
+        }
+        try await checkTypedCalls(on: "celery", at: "celery://clinic:app")
+    }
+
+    private func checkTypedCalls(on engine: String, at address: String) async throws {
         var configuration = configuration
-        configuration.cluster.backends = ["dask"]
+        configuration.cluster.backends = [address]
         try await withClient(configuration) { client in
-            let onDask = TaskOptions(placement: .init(backend: "dask", fallback: false))
-            let pharmacy = Pharmacy(client, options: onDask)
-            let dose = try await pharmacy.prescribe(drug: "aspirin", kilograms: 10)
+            let options = TaskOptions(placement: .init(backend: engine, fallback: false))
+            let dose = try await Pharmacy(client, options: options).prescribe(drug: "aspirin", kilograms: 10)
             #expect(dose == aspirin)
-            #expect(try await client.submit(Pharmacy.total(doses: [dose]), options: onDask).value == 100)
+            let first = try await client.submit(Pharmacy.prescribe(drug: "a", kilograms: 7), options: options)
+            let total = try await client.submit(Pharmacy.total(doses: [first, first]), options: options)
+            #expect(try await total.value == 140)
+            #expect(try await total.outcome.backend == engine)
+            let job = try await client.enqueue(Pharmacy.total(doses: [dose]), options: options)
+            #expect(try await job.result() == 100)
         }
     }
 

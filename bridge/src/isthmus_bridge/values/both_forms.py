@@ -38,7 +38,7 @@ def with_neutral_form(value: Any, pickled: bytes) -> bytes:
         return pickled
     try:
         # A pickle has each object once, so the neutral form may be far larger.
-        form = neutral.pack(value, bytes_max=4 * BOTH_FORMS_BYTES_MAX)
+        form = neutral.pack(value, bytes_max=4 * BOTH_FORMS_BYTES_MAX, origins=True)
     except Exception:
         # Python's readers do not need it, and Swift's report that it is missing.
         return pickled

@@ -43,7 +43,8 @@ def unpack(
 
     Arrays become writable NumPy arrays, or `NeutralArray` if NumPy is not installed. Their data is copied,
     except that of a padded array in writable memory.
-    `origins` allows pickles, so it is only for the arguments and results of tasks.
+    `origins` allows pickles, so it is only for the arguments and results of tasks. Otherwise a record is
+    its fields.
     Raises `NeutralError` for anything that `pack` would not have written.
     """
     reader = _Unpacker(memoryview(data).cast("B"), dependency)
@@ -232,8 +233,8 @@ class _Unpacker:
             if self.dependency is None:
                 raise NeutralError("a dependency where a neutral value may hold none")
             return self.dependency(struct.unpack("<I", body)[0])
-        if kind == EXTENSION_ORIGIN and self.origins:
-            return neutral_tags.Pickled(bytes(body))
+        if kind == EXTENSION_ORIGIN:
+            return neutral_tags.Pickled(bytes(body)) if self.origins else None
         if kind in neutral_scalars.READERS:
             try:
                 return neutral_scalars.READERS[kind](bytes(body))

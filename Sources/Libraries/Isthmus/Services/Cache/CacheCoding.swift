@@ -21,7 +21,7 @@ struct CacheCoding<Value: Codable & Sendable>: Sendable {
     }
 
     func item(_ key: String, _ value: Value) throws -> Item {
-        let encoding = try writing.encodeWhole(value, as: "the value")
+        let encoding = try writing.encodeWhole(value, as: "the value", hasOrigins: true)
         guard encoding.count < Limits.cacheValueBytesMax - 2 else {
             throw ServiceError(
                 .tooLarge,
@@ -51,8 +51,14 @@ struct CacheCoding<Value: Codable & Sendable>: Sendable {
         let codec = Codec(rawValue: try reader.uint8("codec"))
         try reader.skip(Int(try reader.uint8("length of the padding")), "padding")
         let payload = bytes.extracting(reader.offset..<bytes.byteCount)
-        if codec == .neutral { return try reading.read(NeutralValue(decoding: payload)) }
+        if codec == .neutral {
+            // Only a value with the origins of records needs a copy of its bytes.
+            let value =
+                try (try? NeutralValue(decoding: payload))
+                ?? NeutralValue(viewing: .array(payload.copied(0..<payload.byteCount)))
+            return try reading.read(value)
+        }
         guard codec == .pickle else { throw NeutralError.pickled }
-        return try reading.read(NeutralValue(decoding: NeutralValue.bytes(beforePickle: payload)))
+        return try reading.read(NeutralValue(viewing: .array(NeutralValue.bytes(beforePickle: payload))))
     }
 }

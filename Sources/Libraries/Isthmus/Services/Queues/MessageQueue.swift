@@ -41,13 +41,14 @@ public struct MessageQueue<Value: Codable & Sendable>: AsyncSequence, Sendable {
     }
 
     let handle: QueueHandle
-    let coding = MessageCoding<Value>()
+    let coding: MessageCoding<Value>
 
     init(_ name: String, _ transport: any QueueTransport, _ lease: SessionLease, _ settings: QueueSettings) {
         let given = [settings.maxDeliveries, settings.maxMessages, settings.maxBytes].compactMap { $0 }
         let problem =
             given.allSatisfy { $0 > 0 }
             ? nil : ServiceError(.invalid, "maxDeliveries, maxMessages and maxBytes must be greater than 0")
+        coding = MessageCoding(hasOrigins: transport is ClusterQueue)
         handle = QueueHandle(name: name, transport: transport, lease: lease, problem: problem)
         if problem == nil, !given.isEmpty { transport.configure(settings) }
     }

@@ -33,12 +33,13 @@ public struct MessageTopic<Value: Codable & Sendable>: Sendable {
     public let name: String
     private let transport: any TopicTransport
     private let lease: SessionLease
-    fileprivate let coding = MessageCoding<Value>()
+    fileprivate let coding: MessageCoding<Value>
 
     init(_ name: String, _ transport: any TopicTransport, _ lease: SessionLease) {
         self.name = name
         self.transport = transport
         self.lease = lease
+        coding = MessageCoding(hasOrigins: transport is ClusterTopic)
     }
 
     /// Sends a message and returns without waiting for its confirmation, whose value is the number of

@@ -2,7 +2,7 @@
 // Format 2.
 // swift-format-ignore-file
 //
-// Typed: 19 of 19 functions and methods with complete hints, 0 of them with a class of another package.
+// Typed: 24 of 24 functions and methods with complete hints, 0 of them with a class of another package.
 // Handles:
 //   AFTER_MIDNIGHT, result: no hint
 //   FeeObject.model_config, result: no hint
@@ -10,6 +10,7 @@
 //   InvoiceObject.model_config, result: no hint
 //   PageObject.model_config, result: no hint
 //   SessionObject.model_config, result: no hint
+//   Quota.model_config, result: no hint
 
 import Foundation
 import Isthmus
@@ -34,6 +35,13 @@ struct Ledger: Sendable {
 
     func afterMidnight() async throws -> PythonObject {
         try await PythonBinding(get: "AFTER_MIDNIGHT").object(at: self.pythonPlace)
+    }
+
+    @discardableResult
+    func givenFields(quota: any AnyQuota) async throws -> [String] {
+        try await PythonBinding("given_fields", [
+            .make(quota as any AnyQuota, { .plain($0) })
+        ]).value([String].self, at: self.pythonPlace)
     }
 
     @discardableResult
@@ -64,6 +72,32 @@ struct Ledger: Sendable {
         try await PythonBinding("differences", [
             .make(value as any AnyInvoiceObject, { .plain($0) })
         ]).value([String].self, at: self.pythonPlace)
+    }
+
+    func report(value: Invoice, options: TaskOptions? = nil) async throws {
+        _ = try await PythonBinding("report", [
+            .pass(value)
+        ]).value(NoValue.self, at: self.pythonPlace, options)
+    }
+
+    @_disfavoredOverload
+    func report(value: any AnyInvoiceObject) async throws {
+        _ = try await PythonBinding("report", [
+            .make(value as any AnyInvoiceObject, { .plain($0) })
+        ]).value(NoValue.self, at: self.pythonPlace)
+    }
+
+    func sendInvoice(name: String, options: TaskOptions? = nil) async throws {
+        _ = try await PythonBinding("send_invoice", [
+            .pass(name)
+        ]).value(NoValue.self, at: self.pythonPlace, options)
+    }
+
+    @discardableResult
+    func takeFields(name: String, options: TaskOptions? = nil) async throws -> [String] {
+        try await PythonBinding("take_fields", [
+            .pass(name)
+        ]).value([String].self, at: self.pythonPlace, options)
     }
 
     @discardableResult
@@ -144,15 +178,16 @@ struct Ledger: Sendable {
         var pythonPlace: PythonBinding.Place { .init(self.object) }
         init(_ object: PythonObject) { self.object = object }
 
+        /// - Parameter label: Python's default is `''`.
         init(
             _ client: Isthmus.Client,
             amount: Int,
-            label: String = "",
+            label: String? = nil,
             interpreter: PythonInterpreter? = nil
         ) async throws {
             self.init(try await PythonBinding("Fee", [
                 .pass(amount, as: "amount"),
-                .pass(label, as: "label")
+                .pass(unlessNil: label, as: "label")
             ]).object(at: .init("ledger", client, nil, interpreter)))
         }
 
@@ -240,6 +275,7 @@ struct Ledger: Sendable {
         var pythonPlace: PythonBinding.Place { .init(self.object) }
         init(_ object: PythonObject) { self.object = object }
 
+        /// - Parameter copies: Python's default is `1`.
         init(
             _ client: Isthmus.Client,
             cents: Int,
@@ -257,7 +293,7 @@ struct Ledger: Sendable {
             token: PythonBinding.Secret,
             fees: [Fee],
             taxed: Taxed,
-            copies: Int = 1,
+            copies: Int? = nil,
             extraData: [String: Any?] = [:],
             interpreter: PythonInterpreter? = nil
         ) async throws {
@@ -277,7 +313,7 @@ struct Ledger: Sendable {
                 .pass(token, as: "token"),
                 .pass(fees, as: "fees"),
                 .pass(taxed, as: "taxed"),
-                .pass(copies, as: "copies"),
+                .pass(unlessNil: copies, as: "copies"),
                 .all(untyped: extraData)
             ]).object(at: .init("ledger", client, nil, interpreter)))
         }
@@ -300,7 +336,7 @@ struct Ledger: Sendable {
             token: PythonBinding.Secret,
             fees: [any AnyFeeObject],
             taxed: Taxed,
-            copies: Int = 1,
+            copies: Int? = nil,
             extraData: [String: Any?] = [:],
             interpreter: PythonInterpreter? = nil
         ) async throws {
@@ -320,7 +356,7 @@ struct Ledger: Sendable {
                 .pass(token, as: "token"),
                 .make(fees, as: "fees", { .list("builtins:list", $0, { .plain($0) }) }),
                 .pass(taxed, as: "taxed"),
-                .pass(copies, as: "copies"),
+                .pass(unlessNil: copies, as: "copies"),
                 .all(untyped: extraData)
             ]).object(at: .init("ledger", client, nil, interpreter)))
         }
@@ -553,17 +589,18 @@ struct Ledger: Sendable {
         var pythonPlace: PythonBinding.Place { .init(self.object) }
         init(_ object: PythonObject) { self.object = object }
 
+        /// - Parameter cursor: Python's default is `''`.
         init(
             _ client: Isthmus.Client,
             items: [T],
             pageSize: Int? = nil,
-            cursor: String = "",
+            cursor: String? = nil,
             interpreter: PythonInterpreter? = nil
         ) async throws {
             self.init(try await PythonBinding("Page", [
                 .make(items, as: "items", { .list("builtins:list", $0, { .plain($0) }) }),
                 .pass(unlessNil: pageSize, as: "pageSize"),
-                .pass(cursor, as: "cursor")
+                .pass(unlessNil: cursor, as: "cursor")
             ]).object(at: .init("ledger", client, nil, interpreter)))
         }
 
@@ -695,6 +732,106 @@ struct Ledger: Sendable {
         func modelPostInit(_ context: Any?) async throws {
             _ = try await PythonBinding("model_post_init", [
                 .pass(untyped: context)
+            ]).value(NoValue.self, at: self.pythonPlace)
+        }
+
+        func modelConfig() async throws -> PythonObject {
+            try await PythonBinding(get: "model_config").object(at: self.pythonPlace)
+        }
+
+        func setModelConfig(_ value: Any?) async throws {
+            _ = try await PythonBinding(set: "model_config", [
+                .pass(untyped: value)
+            ]).value(NoValue.self, at: self.pythonPlace)
+        }
+    }
+
+    struct Quota: PythonBinding.Instance {
+        static var pythonShape: String { "['class', 'ledger:Quota']" }
+        let object: PythonObject
+        var pythonPlace: PythonBinding.Place { .init(self.object) }
+        init(_ object: PythonObject) { self.object = object }
+
+        /// - Parameter check: Python's default is `None`.
+        /// - Parameter owner: Python's default is `None`.
+        /// - Parameter days: Python's default is `30`.
+        init(
+            _ client: Isthmus.Client,
+            size: Int,
+            check: Omittable<(@Sendable (Int) async throws -> Bool)> = .pythonDefault,
+            owner: Omittable<String> = .pythonDefault,
+            days: Int? = nil,
+            interpreter: PythonInterpreter? = nil
+        ) async throws {
+            self.init(try await PythonBinding("Quota", [
+                .pass(size, as: "size"),
+                .make(unlessOmitted: check, as: "check", { .function($0, "['tuple', ['value', ['class', 'builtins:int']]]", isAsync: false, { _f, _c in let _v = try await _f(_c.value(Int.self)); return .plain(_v) }) }),
+                .pass(unlessOmitted: owner, as: "owner"),
+                .pass(unlessNil: days, as: "days")
+            ]).object(at: .init("ledger", client, nil, interpreter)))
+        }
+
+        @_disfavoredOverload
+        init(
+            _ client: Isthmus.Client,
+            size: Int,
+            check: Omittable<(any PythonBinding.Callable)> = .pythonDefault,
+            owner: Omittable<String> = .pythonDefault,
+            days: Int? = nil,
+            interpreter: PythonInterpreter? = nil
+        ) async throws {
+            self.init(try await PythonBinding("Quota", [
+                .pass(size, as: "size"),
+                .make(unlessOmitted: check, as: "check", { .plain($0) }),
+                .pass(unlessOmitted: owner, as: "owner"),
+                .pass(unlessNil: days, as: "days")
+            ]).object(at: .init("ledger", client, nil, interpreter)))
+        }
+
+        func size() async throws -> Int {
+            try await PythonBinding(get: "size").value(Int.self, at: self.pythonPlace)
+        }
+
+        func setSize(_ value: Int) async throws {
+            _ = try await PythonBinding(set: "size", [
+                .pass(value)
+            ]).value(NoValue.self, at: self.pythonPlace)
+        }
+
+        func check() async throws -> (@Sendable (Int) async throws -> Bool)? {
+            try await PythonBinding(get: "check").read("['optional', ['has', '__call__']]", at: self.pythonPlace, { try await $0.optional({ try await $0.function({ _p -> (@Sendable (Int) async throws -> Bool) in { (_a0) in try await PythonBinding("__call__", [.make(_a0, { .plain($0) })]).read("['value', ['class', 'builtins:bool']]", at: _p, { try await $0.value(Bool.self) }) } }) }) })
+        }
+
+        func setCheck(_ value: (@Sendable (Int) async throws -> Bool)?) async throws {
+            _ = try await PythonBinding(set: "check", [
+                .make(value, { .optional($0, { .function($0, "['tuple', ['value', ['class', 'builtins:int']]]", isAsync: false, { _f, _c in let _v = try await _f(_c.value(Int.self)); return .plain(_v) }) }) })
+            ]).value(NoValue.self, at: self.pythonPlace)
+        }
+
+        @_disfavoredOverload
+        func setCheck(_ value: (any PythonBinding.Callable)?) async throws {
+            _ = try await PythonBinding(set: "check", [
+                .make(value, { .plain($0) })
+            ]).value(NoValue.self, at: self.pythonPlace)
+        }
+
+        func owner() async throws -> String? {
+            try await PythonBinding(get: "owner").value(String?.self, at: self.pythonPlace)
+        }
+
+        func setOwner(_ value: String?) async throws {
+            _ = try await PythonBinding(set: "owner", [
+                .pass(value)
+            ]).value(NoValue.self, at: self.pythonPlace)
+        }
+
+        func days() async throws -> Int {
+            try await PythonBinding(get: "days").value(Int.self, at: self.pythonPlace)
+        }
+
+        func setDays(_ value: Int) async throws {
+            _ = try await PythonBinding(set: "days", [
+                .pass(value)
             ]).value(NoValue.self, at: self.pythonPlace)
         }
 
@@ -1060,6 +1197,7 @@ struct Ledger: Sendable {
         }
     }
 
+    protocol AnyQuota: Sendable {}
     protocol AnyInvoiceObject: Sendable {}
     protocol AnyPageObject: Sendable {}
     protocol AnyQueryObject: Sendable {}
@@ -1086,6 +1224,7 @@ extension Ledger.Session: PythonBinding.Composite, Ledger.AnySessionObject {
 extension Ledger.PageOfFee: PythonBinding.Composite, Ledger.AnyPageObject {
     var pythonPart: PythonBinding.Part { .value(self, "['class', 'ledger:Page', ['class', 'ledger:Fee']]") }
 }
+extension Ledger.Quota: Ledger.AnyQuota {}
 extension Ledger.InvoiceObject: Ledger.AnyInvoiceObject {}
 extension Ledger.PageObject: Ledger.AnyPageObject {}
 extension Ledger.QueryObject: Ledger.AnyQueryObject {}

@@ -408,44 +408,50 @@ struct Shop: Sendable {
         var pythonPlace: PythonBinding.Place { .init(self.object) }
         init(_ object: PythonObject) { self.object = object }
 
+        /// - Parameter quantity: Python's default is `1`.
+        /// - Parameter speed: Python's default is `'standard'`.
+        /// - Parameter tags: Python's default is `[]`.
+        /// - Parameter note: Python's default is `None`.
+        /// - Parameter shelf: Python's default is `'top'`.
+        /// - Parameter then: Python's default is `None`.
         init(
             _ client: Isthmus.Client,
-            quantity: Int = 1,
-            speed: Speed = Speed.standard,
-            tags: [String] = [],
-            note: String? = nil,
-            shelf: String? = "top",
-            then: Change? = nil,
+            quantity: Int? = nil,
+            speed: Speed? = nil,
+            tags: [String]? = nil,
+            note: Omittable<String> = .pythonDefault,
+            shelf: Omittable<String> = .pythonDefault,
+            then: Omittable<Change> = .pythonDefault,
             interpreter: PythonInterpreter? = nil
         ) async throws {
             self.init(try await PythonBinding("Change", [
-                .pass(quantity, as: "quantity"),
-                .pass(speed, as: "speed"),
-                .pass(tags, as: "tags"),
-                .pass(unlessNil: note, as: "note"),
-                .pass(shelf, as: "shelf"),
-                .pass(unlessNil: then, as: "then")
+                .pass(unlessNil: quantity, as: "quantity"),
+                .pass(unlessNil: speed, as: "speed"),
+                .pass(unlessNil: tags, as: "tags"),
+                .pass(unlessOmitted: note, as: "note"),
+                .pass(unlessOmitted: shelf, as: "shelf"),
+                .pass(unlessOmitted: then, as: "then")
             ]).object(at: .init("shop", client, nil, interpreter)))
         }
 
         @_disfavoredOverload
         init(
             _ client: Isthmus.Client,
-            quantity: Int = 1,
-            speed: Speed = Speed.standard,
-            tags: [String] = [],
-            note: String? = nil,
-            shelf: String? = "top",
-            then: (any AnyChangeObject)? = nil,
+            quantity: Int? = nil,
+            speed: Speed? = nil,
+            tags: [String]? = nil,
+            note: Omittable<String> = .pythonDefault,
+            shelf: Omittable<String> = .pythonDefault,
+            then: Omittable<(any AnyChangeObject)> = .pythonDefault,
             interpreter: PythonInterpreter? = nil
         ) async throws {
             self.init(try await PythonBinding("Change", [
-                .pass(quantity, as: "quantity"),
-                .pass(speed, as: "speed"),
-                .pass(tags, as: "tags"),
-                .pass(unlessNil: note, as: "note"),
-                .pass(shelf, as: "shelf"),
-                .make(unlessNil: then, as: "then", { .plain($0) })
+                .pass(unlessNil: quantity, as: "quantity"),
+                .pass(unlessNil: speed, as: "speed"),
+                .pass(unlessNil: tags, as: "tags"),
+                .pass(unlessOmitted: note, as: "note"),
+                .pass(unlessOmitted: shelf, as: "shelf"),
+                .make(unlessOmitted: then, as: "then", { .plain($0) })
             ]).object(at: .init("shop", client, nil, interpreter)))
         }
 

@@ -147,10 +147,13 @@ def _with_none(one: Input) -> Input:
 
 def _running(function: Any, owner: type | None, skipped: int) -> Overload:
     signature, is_read = signatures.Signature(function, owner), signatures.target(function)[0] is not None
+    # A model knows which of its fields were given, so Swift must neither add a default nor drop a None.
+    is_model = isinstance(function, type) and records.is_model(function)
     inputs = []
     for one in signatures.after(signature.parameters, skipped):
         hint, text = signature.hint(one), defaults.written(function, one.name)
-        inputs.append(Input(one.name, one.kind, hint, one.default, text, hint if is_read else None))
+        default = records.COMPUTED if is_model and one.default is not one.empty else one.default
+        inputs.append(Input(one.name, one.kind, hint, default, text, hint if is_read else None))
     return Overload(
         tuple(inputs), Hint(function) if isinstance(function, type) else signature.result(), is_read
     )
