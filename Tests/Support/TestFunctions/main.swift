@@ -93,6 +93,7 @@ registry.register("prepare") { (text: String) throws in
     prepared.withLock { $0 = text }
 }
 registry.register("prepared") { () in prepared.withLock { $0 } }
+registry.register("pid") { () in getpid() }
 registry.register("preparedInside") { () async throws -> String in
     try await TaskContext.current!.client.submit(.swift("prepared"), as: String.self).value
 }

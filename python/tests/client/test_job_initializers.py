@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 import pytest
-from kit.cluster import DEADLINE_SECONDS, RELEASE
+from kit.cluster import DEADLINE_SECONDS, RELEASE, eventually
 
 import isthmus
 
@@ -159,3 +159,23 @@ def test_a_swift_initializer_passes_through_python(client):
     for text, start in (("through a task", isthmus.Client.submit), ("through a job", isthmus.Client.enqueue)):
         with isthmus.Client(client.address, initializer=isthmus.swift("prepare"), initargs=(text,)) as own:
             assert start(own, ask).result(DEADLINE_SECONDS) == [text] * 2
+
+
+def test_a_swift_function_sees_only_the_initializer_of_its_own_client(client):
+    prepare, prepared = isthmus.swift("prepare"), isthmus.swift("prepared")
+    with (
+        isthmus.Client(client.address, initializer=prepare, initargs=("first",)) as first,
+        isthmus.Client(client.address, initializer=prepare, initargs=("second",)) as second,
+    ):
+        futures = [one.submit(prepared) for _ in range(10) for one in (first, second, client)]
+        assert [future.result(DEADLINE_SECONDS) for future in futures] == ["first", "second", ""] * 10
+
+
+def test_a_swift_initializer_runs_again_for_a_later_client(client):
+    def executor():
+        with isthmus.Client(client.address, initializer=isthmus.swift("prepare"), initargs=("later",)) as own:
+            return own.submit(isthmus.swift("pid")).result(DEADLINE_SECONDS)
+
+    first = executor()
+    eventually(lambda: not os.path.exists(f"/proc/{first}"), "the executor ends with its client")
+    assert executor() != first

@@ -13,7 +13,7 @@ struct KeptRecord {
     var environment: EnvironmentID?
     private let frame: ReceivedFrame?
     private let firstAttachment: Int
-    private let attachments: Int
+    fileprivate let attachments: Int
 
     init(_ record: Record, of frame: ReceivedFrame) {
         bytes = frame.withBytes(of: 0) { $0.copied(record.whole) }
@@ -117,6 +117,18 @@ struct KeptDefinitions: ~Copyable {
             let function = rows.function(ofSetup: number, in: row)
             return function >= functions.count || functions[Int(function)]?.definesOwnSetup != true
         }
+    }
+
+    /// A number that equal calls of an initializer share; nil unless it is a Swift function.
+    func number(ofSwiftInitializer row: FunctionRow, calledWith setup: KeptRecord) -> UInt64? {
+        guard row < functions.count, let function = functions[Int(row)], function.functionKind == .swift
+        else { return nil }
+        var hasher = Hasher()
+        // Both begin with the header, the session and the function's number. Large arguments are not among
+        // the bytes, so the session stands for them.
+        hasher.combine(function.bytes.dropFirst(20))
+        hasher.combine(setup.bytes.dropFirst(setup.attachments > 0 ? 0 : 20))
+        return UInt64(truncatingIfNeeded: hasher.finalize())
     }
 
     func bringsCode(_ row: FunctionRow) -> Bool {

@@ -123,6 +123,9 @@ extension WorkerLoop {
         if definitions.bringsCode(function), let code = try CodeSetup.read(record, of: frame) {
             kept.environment = take(code, of: SessionID(id), row: session)
         }
+        if let number = definitions.number(ofSwiftInitializer: function, calledWith: kept) {
+            environments.takeSwiftInitializer(number, of: SessionID(id), row: session)
+        }
         definitions.addSetup(kept, calling: function, to: session)
     }
 

@@ -9,6 +9,9 @@
 // unless its setup names another: that of the task which contains its client, a stored version of code for
 // jobs, or that of a client's batches. Each restart begins a new one. The processes of a program end with its
 // last session.
+//
+// A Swift executor has no code of a client. It serves all sessions that have the same Swift initializer, or
+// none. Those with one count as a program, so that it runs again for a later client.
 
 import Logging
 import Posix
@@ -66,7 +69,11 @@ final class SessionEnvironments {
         /// By the number of each restart, for the actors that keep their code.
         var earlier: [UInt64: Place] = [:]
 
-        var programs: Set<ProgramID> { Set(earlier.values.map(\.program) + [place.program]) }
+        var swiftProgram: ProgramID?
+
+        var programs: Set<ProgramID> {
+            Set(earlier.values.map(\.program) + [place.program, swiftProgram].compactMap { $0 })
+        }
     }
 
     let folders = CodeFolders()
@@ -133,6 +140,15 @@ final class SessionEnvironments {
         return (session.place.environment, Unused(programs: isLeft ? [before.program] : []))
     }
 
+    /// - Parameter number: equal for sessions whose Swift initializers are equal.
+    func takeSwiftInitializer(_ number: UInt64, of id: SessionID, row: SessionRow) {
+        _ = place(of: id, row: row, afterRestart: nil)
+        let program = place(ofProgram: number, in: .own).program
+        sessions[row]?.swiftProgram = program
+    }
+
+    func swiftProgram(of row: SessionRow) -> ProgramID { sessions[row]?.swiftProgram ?? .shared }
+
     private func place(ofProgram number: UInt64, in environment: EnvironmentID) -> Place {
         let program = Program(number: number, environment: environment)
         if let known = programs[program] { return Place(environment: environment, program: known) }
@@ -143,7 +159,9 @@ final class SessionEnvironments {
 
     /// A client inside a task does not count, because it lives as long as the process that is to end.
     private func hasOwnSession(_ program: ProgramID) -> Bool {
-        sessions.values.contains { $0.place.program == program && !$0.isNested }
+        sessions.values.contains {
+            ($0.place.program == program || $0.swiftProgram == program) && !$0.isNested
+        }
     }
 
     private func environment(for session: Session) -> Environment? {

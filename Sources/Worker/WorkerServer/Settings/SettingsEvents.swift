@@ -22,7 +22,7 @@ extension WorkerLoop {
     }
 
     func replaceExecutors(of unused: SessionEnvironments.Unused) {
-        for process in executors.living where process.kind == .python {
+        for process in executors.living where process.kind != .command {
             let hasProgramEnded = core.program(of: process.index).map(unused.programs.contains) == true
             if hasProgramEnded || unused.environments.contains(process.environment) {
                 absorb(.executorOutdated(process.index))
@@ -31,14 +31,18 @@ extension WorkerLoop {
         environments.removeUnused(besides: executors.livingWithDetached)
     }
 
-    /// Gives a Python attempt its program and its environment, for whose packages it may have to wait.
+    /// Gives an attempt its program and its environment, for whose packages it may have to wait.
     func clearEnvironment(of attempt: inout AssignedAttempt) -> Clearance {
         // A guest runs in the process of its host. The simulator chooses who shares a process.
-        guard attempt.order.kind == .python, attempt.order.host == nil, simulation == nil else {
+        guard attempt.order.kind != .command, attempt.order.host == nil, simulation == nil else {
             return .granted
         }
         let session = attempt.order.id.task.session
         let row = definitions.session(of: attempt.order.function)
+        if attempt.order.kind == .swift {
+            attempt.order.program = environments.swiftProgram(of: row)
+            return .granted
+        }
         let place = environments.place(of: session, row: row, afterRestart: attempt.code)
         let id = place.environment
         attempt.order.environment = id
