@@ -16,6 +16,13 @@ final class ClientLoop: @unchecked Sendable {
         static let direct: UInt64 = 4
     }
 
+    private struct CloseRequest {
+        let madeAt: Instant
+        /// Until when closing waits for services.
+        var confirmsBy = Instant.distantFuture
+        var hasLoggedWaitForRoom = false
+    }
+
     let session: ClientSession
     let connector: Connector
     private let configuration: ConnectorConfiguration
@@ -30,34 +37,19 @@ final class ClientLoop: @unchecked Sendable {
     var nextRequest = 0
     /// The sequence number of the last task that was written in this turn.
     var lastWritten: UInt64?
-    private var isWelcomed = false
-    /// When to give up waiting for the scheduler.
-    private var patienceEnds: Instant
+    private var state: ConnectionState
     /// Nil unless the session is durable.
     var log: ReturnLog?
-    /// Whether a new link was opened for the session, and is not welcomed yet.
-    private var isReturning = false
-    /// Whether a session follows a lost one, and is not welcomed yet.
-    private var isRenewing = false
-    /// When to open the link of either.
-    private var returnAt = Instant.distantFuture
     /// What has to be written to the new link before any other request.
     var repeated: ArraySlice<ClientRequest> = []
-    private var lostSince: Instant?
-    private var isOutageTold = false
-    private var lastRefusal: String?
     /// The names of the backends by their numbers in outcomes.
     private var backends: [UInt8: String] = [0: "native"]
     private var fallbacks = Fallbacks()
     private let console = DebugConsole()
     var transfers = ClientTransfers()
     private var logger: Logger { session.logger }
-    /// The deadline for sending the goodbye; nil until the client closes.
-    private var closesBy: Instant?
-    /// When the loop has seen that the client wants to close, and until when it waits for services.
-    private var closeAskedAt: Instant?
-    private var confirmsBy = Instant.distantFuture
-    private var hasLoggedWaitForRoom = false
+    /// Nil until the loop has seen that the client wants to close.
+    private var closeRequest: CloseRequest?
     /// The replies of services in the frame that is being read.
     private var replies: [ServiceReply] = []
     private var allowsDirectCalls = false
@@ -66,12 +58,11 @@ final class ClientLoop: @unchecked Sendable {
     private var loneTasksDue = Instant.distantFuture
     /// When the loop wakes by itself.
     private(set) var sleepsUntil = Instant.origin
-    private var isOver = false
 
     /// Whether the session is open, and the loop has nothing left to do but to wait.
     var isSettled: Bool {
-        isWelcomed && !isReturning && !isRenewing && !isOver && closeAskedAt == nil && connector.isEstablished
-            && requests.isEmpty && repeated.isEmpty && callers.leftEvent == nil
+        state.isOpen && closeRequest == nil && connector.isEstablished && requests.isEmpty && repeated.isEmpty
+            && callers.leftEvent == nil
     }
 
     init(
@@ -85,7 +76,8 @@ final class ClientLoop: @unchecked Sendable {
         self.settings = settings
         let now = MonotonicClock.now
         // A task's scheduler exists, so its silence is an outage.
-        patienceEnds = now + (settings.isOfOwnCluster ? Limits.returnTimeMax : Limits.connectTimeout)
+        let patience = settings.isOfOwnCluster ? Limits.returnTimeMax : Limits.connectTimeout
+        state = .connecting(givesUpAt: now + patience)
         do {
             connector = try Connector(configuration, session: session.id, context: Context(), now: now)
         } catch {
@@ -104,10 +96,11 @@ final class ClientLoop: @unchecked Sendable {
 
     /// Runs until the session is over.
     func run() {
-        while !isOver {
+        while state != .over {
             let deadline = min(
-                connector.wakeUp, closesBy ?? patienceEnds, returnAt, confirmsBy, transfers.wakeUp, directDue,
-                poolsDue, loneTasksDue)
+                connector.wakeUp, state.givesUpAt, state.reopensAt,
+                closeRequest?.confirmsBy ?? .distantFuture,
+                transfers.wakeUp, directDue, poolsDue, loneTasksDue)
             let ready = wait(until: deadline)
             let now = MonotonicClock.now
             if let event = callers.leftEvent.take() {
@@ -123,19 +116,19 @@ final class ClientLoop: @unchecked Sendable {
             }
             if let cluster, ready.contains(where: { $0.token == Token.cluster }) {
                 lose(cluster.ending)
-                if isOver { break }
+                if state == .over { break }
                 do { try cluster.restart(in: &poller, token: Token.cluster) } catch { return end(error) }
             }
             if ready.contains(where: { $0.token == Token.wake }) { session.wake.drain() }
             while let event = connector.next(now: now) { handle(event, now) }
-            if now >= returnAt { reopen(now) }
+            if now >= state.reopensAt { reopen(now) }
             transfers.turn(connector, poller, token: Token.chunks, now: now)
             _ = tendDirectCalls(hasInput: hasAnswers, now)
             poolsDue = session.tendPools(now: now)
             loneTasksDue = session.tendLoneTasks(now: now)
             let mustClose = session.takeRequests(into: &requests)
-            if isWelcomed, !isReturning, !isRenewing, !isOver { writeRequests() }
-            if mustClose, closesBy == nil, mayClose(now) { close(now) }
+            if state.isOpen { writeRequests() }
+            if mustClose, !state.isClosing, state != .over, mayClose(now) { close(now) }
             connector.flush(now: now)
             watchOutage(now)
             checkPatience(now)
@@ -155,14 +148,9 @@ final class ClientLoop: @unchecked Sendable {
         do {
             sleepsUntil = deadline
             let ready = try session.loan.offering(self) { try poller.wait(until: deadline, now: now) }
-            // A late wake-up means that this process was stopped. The scheduler may have been reachable all
-            // the time, so the time does not count towards the reconnect timeout.
+            // A late wake-up means that this process was stopped.
             let late = MonotonicClock.now - deadline
-            if lostSince != nil, deadline > now, late > Limits.heartbeatInterval,
-                patienceEnds != .distantFuture
-            {
-                patienceEnds = patienceEnds + late
-            }
+            if deadline > now, late > Limits.heartbeatInterval { state.excuse(pause: late) }
             return ready
         } catch {
             lose("the client's loop cannot wait for its sockets: \(error)", mayRenew: false)
@@ -175,7 +163,7 @@ final class ClientLoop: @unchecked Sendable {
         case .welcomed(let welcome, resumed: _): welcomed(welcome, now)
         case .received(let frame):
             // All tasks have ended when the client closes, and its link takes no more answers.
-            guard closesBy == nil else { return }
+            guard !state.isClosing else { return }
             do {
                 try read(frame)
             } catch {
@@ -183,22 +171,17 @@ final class ClientLoop: @unchecked Sendable {
             }
         case .interrupted, .unblocked: break
         case .refused(let refusal):
-            if closesBy != nil {
-                end(.closed)
-            } else if isRenewing, refusal.code != RefusalCode.version.rawValue {
-                // A scheduler that stops refuses new sessions, and the next one may take this one.
-                (returnAt, lastRefusal) = (now + Limits.reconnectDelayMax, refusal.description)
-            } else if refusal.code == RefusalCode.session.rawValue, log != nil {
-                // A new link is refused too while the scheduler still has the old one.
-                returnAt = isReturning ? now + Limits.searchDelayMax : now
-                (isReturning, transfers) = (true, ClientTransfers())
-            } else if refusal.code == RefusalCode.session.rawValue, isWelcomed {
-                loseForgottenSession()
-            } else {
-                end(.sessionRefused(code: refusal.code, message: refusal.description))
+            switch state.refuse(
+                refusal.description, isOfVersion: refusal.code == RefusalCode.version.rawValue,
+                isOfSession: refusal.code == RefusalCode.session.rawValue, isDurable: log != nil, now: now)
+            {
+            case .closed: end(.closed)
+            case .triesAgain: transfers = ClientTransfers()
+            case .sessionForgotten: loseForgottenSession()
+            case .refused: end(.sessionRefused(code: refusal.code, message: refusal.description))
             }
         case .closed:
-            guard closesBy == nil else { return end(.closed) }
+            guard !state.isClosing else { return end(.closed) }
             let otherwise = settings.hasBatch ? ", or the batch \"\(settings.name)\" was forgotten" : ""
             lose("the scheduler at \(address) was stopped\(otherwise)")
         }
@@ -207,21 +190,19 @@ final class ClientLoop: @unchecked Sendable {
     private func welcomed(_ welcome: Welcome, _ now: Instant) {
         let incarnation = welcome.fields["incarnation"]?.unsigned
         let durability = welcome.fields["durability"]?.string.flatMap { Client.Durability(rawValue: $0) }
-        if isReturning, let log {
+        if state.isReturning, let log {
             guard incarnation == log.incarnation, durability != nil else {
                 connector.close(now: now)
                 return loseForgottenSession()
             }
-            isReturning = false
             let open = session.openRequests(upTo: log.written, lastCall: log.lastCall)
             repeated = log.repeated(with: open)[...]
-        } else if !isWelcomed || isRenewing, durability != nil {
+        } else if state.isConnecting || state.isRenewing, durability != nil {
             log = ReturnLog(incarnation: incarnation)
         }
-        (isWelcomed, isRenewing, lastRefusal) = (true, false, nil)
+        state.welcome()
         allowsDirectCalls = welcome.fields["direct"]?.flag == true
         session.withholdCredit(false)
-        patienceEnds = .distantFuture
         let tasks = welcome.fields["tasks"]?.unsigned.map { Int(clamping: $0) } ?? Limits.sessionTasksMax
         let bytes = welcome.fields["bytes"]?.unsigned.map { Int(clamping: $0) }
         transfers.uploadBytesMin = Int(clamping: welcome.fields["upload_bytes"]?.unsigned ?? .max)
@@ -232,7 +213,7 @@ final class ClientLoop: @unchecked Sendable {
 
     /// Opens a new link for a durable or renewed session. What was under way on the old one begins again.
     private func reopen(_ now: Instant) {
-        returnAt = .distantFuture
+        state.reopen()
         transfers = ClientTransfers()
         backends = [0: "native"]
         connector.restart(session: session.id, fields: configuration.fields, now: now)
@@ -245,42 +226,34 @@ final class ClientLoop: @unchecked Sendable {
     }
 
     private func checkPatience(_ now: Instant) {
-        if let closesBy {
-            if connector.link.isDrained || now >= closesBy { end(.closed) }
+        if state.isClosing {
+            if connector.link.isDrained || now >= state.givesUpAt { end(.closed) }
         } else if !connector.isEstablished, owner?.isOver == true {
             lose("the embedded cluster has ended with the client that started it")
-        } else if now >= patienceEnds {
-            let trouble = (connector.trouble ?? lastRefusal).map { ": \($0)" } ?? ""
+        } else if now >= state.givesUpAt {
+            let trouble = (connector.trouble ?? state.lastRefusal).map { ": \($0)" } ?? ""
             lose("no connection to the scheduler at \(address)\(trouble)", endsWaits: true)
         }
     }
 
     /// After the welcome: measures how long the scheduler has been unreachable, and warns once per outage.
     private func watchOutage(_ now: Instant) {
-        guard isWelcomed, closesBy == nil else { return }
-        if connector.isEstablished {
-            guard lostSince != nil else { return }
-            if isOutageTold { logger.warning("the scheduler is back", metadata: ["address": "\(address)"]) }
-            (lostSince, isOutageTold, patienceEnds) = (nil, false, .distantFuture)
+        let patience = reconnectTimeout
+        switch state.observe(isReachable: connector.isEstablished, patience: patience, now: now) {
+        case nil: break
+        case .outageBegan: if settings.renewsSession, log == nil { session.withholdCredit(true) }
+        case .outageLasts:
+            session.state.withLock { $0.isInOutage = true }
+            logger.warning(
+                "no connection to the scheduler; retrying",
+                metadata: [
+                    "address": "\(address)", "why": "\(connector.trouble ?? "it does not answer")",
+                    "reconnectTimeout": "\(patience.map { "\($0.nanoseconds / 1_000_000) ms" } ?? "none")",
+                ])
+        case .outageEnded(let wasLogged):
+            if wasLogged { logger.warning("the scheduler is back", metadata: ["address": "\(address)"]) }
             session.state.withLock { $0.isInOutage = false }
-            return
         }
-        guard let lostSince else {
-            self.lostSince = now
-            if settings.renewsSession, log == nil { session.withholdCredit(true) }
-            patienceEnds = reconnectTimeout.map { now + $0 } ?? .distantFuture
-            return
-        }
-        guard !isOutageTold, now >= lostSince + Limits.outageWarningDelay else { return }
-        isOutageTold = true
-        session.state.withLock { $0.isInOutage = true }
-        logger.warning(
-            "no connection to the scheduler; retrying",
-            metadata: [
-                "address": "\(address)", "why": "\(connector.trouble ?? "it does not answer")",
-                "reconnectTimeout":
-                    "\(reconnectTimeout.map { "\($0.nanoseconds / 1_000_000) ms" } ?? "none")",
-            ])
     }
 
     private var address: String { settings.address }
@@ -293,17 +266,17 @@ final class ClientLoop: @unchecked Sendable {
     /// Closing waits for the confirmations of services, and until the tasks of a detached client are
     /// accepted.
     private func mayClose(_ now: Instant) -> Bool {
-        if closeAskedAt == nil { session.interruptCalls() }
-        let askedAt = closeAskedAt ?? now
-        closeAskedAt = askedAt
-        confirmsBy = askedAt + session.closingPatience
-        guard now >= confirmsBy else { return false }
-        confirmsBy = .distantFuture
+        if closeRequest == nil { session.interruptCalls() }
+        var request = closeRequest ?? CloseRequest(madeAt: now)
+        defer { closeRequest = request }
+        request.confirmsBy = request.madeAt + session.closingPatience
+        guard now >= request.confirmsBy else { return false }
+        request.confirmsBy = .distantFuture
         if session.isWaitingForRoom {
-            if !hasLoggedWaitForRoom {
+            if !request.hasLoggedWaitForRoom {
                 session.logger.warning("the client is closing, and waits for room in a full queue or topic")
             }
-            hasLoggedWaitForRoom = true
+            request.hasLoggedWaitForRoom = true
             return false
         }
         return !session.isDetached || session.unaccepted == 0
@@ -313,7 +286,7 @@ final class ClientLoop: @unchecked Sendable {
     private func stalled(_ reason: String) {
         let what = "the tasks are not confirmed, and may still run, because \(reason)"
         session.failFlushes(.limit(what))
-        if closeAskedAt != nil, session.isDetached, session.unaccepted > 0 { lose(what, mayRenew: false) }
+        if closeRequest != nil, session.isDetached, session.unaccepted > 0 { lose(what, mayRenew: false) }
     }
 
     private func close(_ now: Instant) {
@@ -321,15 +294,15 @@ final class ClientLoop: @unchecked Sendable {
         requests = []
         nextRequest = 0
         (repeated, transfers) = ([], ClientTransfers())
-        returnAt = .distantFuture
         connector.close(now: now)
-        closesBy = now + Limits.closeTimeout
+        state = .closing(givesUpAt: now + Limits.closeTimeout)
     }
 
     /// Ends the session because the scheduler cannot be reached any more.
     private func lose(_ what: String, mayRenew: Bool = true, endsWaits: Bool = false) {
         let error: IsthmusError =
-            isWelcomed ? .sessionLost("\(what): make a new Client", mayHaveRun: false) : .connection(what)
+            state.isConnecting
+            ? .connection(what) : .sessionLost("\(what): make a new Client", mayHaveRun: false)
         if session.isDetached, session.unaccepted > 0 {
             logger.warning(
                 "tasks of a detached client were not accepted, and may never run",
@@ -341,7 +314,7 @@ final class ClientLoop: @unchecked Sendable {
                 "\(what). Of this task is known: \($0.text). Make a new Client and submit it again",
                 mayHaveRun: $0.mayHaveRun)
         }
-        isOver = true
+        state = .over
     }
 
     /// Begins another session, if the client is to outlive this one.
@@ -350,18 +323,19 @@ final class ClientLoop: @unchecked Sendable {
             .sessionLost("\(what). Of this task is known: \($0.text)", mayHaveRun: $0.mayHaveRun)
         }
         guard goesOn else { return false }
-        if !isRenewing { logger.warning("the client begins a new session", metadata: ["why": "\(what)"]) }
+        if !state.isRenewing {
+            logger.warning("the client begins a new session", metadata: ["why": "\(what)"])
+        }
         (requests, nextRequest, repeated, log, fallbacks) = ([], 0, [], nil, Fallbacks())
         let now = MonotonicClock.now
-        (isRenewing, isReturning, lostSince) = (true, false, now)
-        patienceEnds = reconnectTimeout.map { now + max($0, Limits.reconnectDelayMax) } ?? .distantFuture
+        state.renew(patience: reconnectTimeout, now: now)
         reopen(now)
         return true
     }
 
     private func end(_ error: IsthmusError) {
         session.end(error)
-        isOver = true
+        state = .over
     }
 }
 
@@ -455,7 +429,9 @@ extension ClientLoop {
         case .serviceMessage:
             let message = try ServiceMessage(decoding: &body)
             if message.service == "state" { return stalled(String(decoding: message.bytes, as: UTF8.self)) }
-            if ["stdout", "stderr"].contains(message.service) { return session.forwarder.arrived(message) }
+            if ["stdout", "stderr", "log"].contains(message.service) {
+                return session.forwarder.arrived(message)
+            }
             if message.service == "warnings" {
                 return logger.warning("\(String(decoding: message.bytes, as: UTF8.self))")
             }
