@@ -123,6 +123,7 @@ struct ClientSettings: Sendable {
         }
         let printsAll = purpose == .program && hasStartedCluster
         if forwardOutput { fields.append(Field("output", .string(printsAll ? "all" : "own"))) }
+        if printsAll, logger != nil { fields.append(Field("log", .flag(true))) }
         if discardsResults { fields.append(Field("discard", .flag(true), matters: true)) }
         if purpose == .tasks, let parent = TaskContext.current?.attemptID.task {
             fields.append(Field("parent", .string(parent.description)))

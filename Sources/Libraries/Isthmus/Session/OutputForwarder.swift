@@ -68,6 +68,15 @@ final class OutputForwarder: Sendable {
         // The outcome of a task whose dependency has failed may repeat the parts of that one.
         let isLogged = logger != nil && outcome.head.reason != .dependencyFailed
         let log = isLogged ? outcome.parts.first { $0.kind == .log }?.bytes.array ?? [] : []
+        let attempt = outcome.head.attempt
+        enqueue(
+            texts, log: log, entry.options.name ?? entry.function.shortName, isLabelled: !isPlain,
+            about: ["task": "\(attempt.task)", "attempt": "\(attempt.number)"])
+    }
+
+    private func enqueue(
+        _ texts: [Text], log: [UInt8], _ name: String, isLabelled: Bool = true, about task: Logger.Metadata
+    ) {
         let bytes = texts.reduce(log.count) { $0 + $1.bytes.count }
         guard bytes > 0 else { return }
         let hasRoom = state.withLock { state in
@@ -79,15 +88,12 @@ final class OutputForwarder: Sendable {
             return true
         }
         guard hasRoom else { return }
-        let name = entry.options.name ?? entry.function.shortName
-        queue.async { [self, attempt = outcome.head.attempt] in
+        queue.async { [self] in
             if let logger {
-                let task: Logger.Metadata = [
-                    "task": "\(attempt.task)", "attempt": "\(attempt.number)", "function": "\(name)",
-                ]
+                let task = task.merging(["function": "\(name)"]) { $1 }
                 for record in PythonLogRecord.all(in: log) { record.write(to: logger, about: task) }
             }
-            show(texts, isPlain ? nil : name, bytes)
+            show(texts, isLabelled ? name : nil, bytes)
         }
     }
 
@@ -123,23 +129,23 @@ final class OutputForwarder: Sendable {
         prints && entry.options.placement.drives != nil && entry.options.role == nil
     }
 
-    /// Prints output of a job or a nested task. The message has its name, a zero byte, and the text.
+    /// Prints or logs that of a job or a nested task. The message has its name, a zero byte, and the text.
     func arrived(_ message: ServiceMessage) {
         let name = message.bytes.prefix { $0 != 0 }
-        let text = Text(message.service == "stderr" ? .error : .output, message.bytes, after: name.count + 1)
-        if !enqueue([text], String(decoding: name, as: UTF8.self)) { state.withLock { $0.dropped += 1 } }
+        let rest = Array(message.bytes.dropFirst(name.count + 1))
+        let text = Text(message.service == "stderr" ? .error : .output, rest, after: 0)
+        let isLog = message.service == "log"
+        enqueue(
+            isLog ? [] : [text], log: isLog ? rest : [], String(decoding: name, as: UTF8.self), about: [:])
     }
 
     /// Prints output of a driver. Returns false if too much is waiting for the terminal.
     func show(_ pieces: [OutputPiece]) -> Bool {
-        enqueue(pieces.map { Text($0.kind == .standardError ? .error : .output, $0.bytes, after: 0) }, nil)
-    }
-
-    private func enqueue(_ texts: [Text], _ name: String?) -> Bool {
+        let texts = pieces.map { Text($0.kind == .standardError ? .error : .output, $0.bytes, after: 0) }
         let bytes = texts.reduce(0) { $0 + $1.bytes.count }
         guard bytes > 0, state.withLock({ $0.bytes }) <= Limits.forwardedBytesMax else { return bytes == 0 }
         state.withLock { $0.bytes += bytes }
-        queue.async { self.show(texts, name, bytes) }
+        queue.async { self.show(texts, nil, bytes) }
         return true
     }
 

@@ -9,13 +9,22 @@ import Wire
 extension ClientPeer {
     /// "own" if the client prints the output of its tasks, and "all" if it also prints that of the cluster's.
     fileprivate var printedOutput: String? { hello.fields["output"]?.string }
+
+    /// The parts that the client wants of the outcomes of the cluster's tasks, with their names in messages.
+    fileprivate var forwardedParts: [OutcomePart: String] {
+        var parts: [OutcomePart: String] = hello.fields["log"]?.flag == true ? [.log: "log"] : [:]
+        if printedOutput == "all" {
+            parts.merge([.standardOutput: "stdout", .standardError: "stderr"]) { $1 }
+        }
+        return parts
+    }
 }
 
 extension Part {
     /// The clients that print the output of the cluster's tasks. O(clients).
     var printingClients: [ClientPeer] {
         guard configuration.isEmbedded else { return [] }
-        return peers.allClients().filter { $0.printedOutput == "all" && $0.transport != nil }
+        return peers.allClients().filter { !$0.forwardedParts.isEmpty && $0.transport != nil }
     }
 
     /// Whether a client has yet to acknowledge output.
@@ -34,12 +43,13 @@ extension Part {
         let name = Array(displayName(of: tasks[task]).utf8.prefix { $0 != 0 }) + [0]
         let printers = printingClients
         outcome.forEachPart { part, bytes in
-            guard part.kind == .standardOutput || part.kind == .standardError else { return }
-            let stream = part.kind == .standardOutput ? "stdout" : "stderr"
-            let text = bytes()
-            for start in stride(from: 0, to: text.count, by: Limits.serviceValueBytesMax) {
-                let piece = text[start...].prefix(Limits.serviceValueBytesMax)
-                for printer in printers { printer.link.write(ServiceMessage(service: stream, name + piece)) }
+            for printer in printers {
+                guard let stream = printer.forwardedParts[part.kind] else { continue }
+                let text = bytes()
+                for start in stride(from: 0, to: text.count, by: Limits.serviceValueBytesMax) {
+                    let piece = text[start...].prefix(Limits.serviceValueBytesMax)
+                    printer.link.write(ServiceMessage(service: stream, name + piece))
+                }
             }
         }
         for printer in printers { printer.mayLackOutput = true }

@@ -88,13 +88,15 @@ import Testing
         await other.close()
         let actor = try await client.actor(Self.python("Speaker"))
         _ = try await actor.call("say", "actor", as: String.self).value
+        _ = try await client.enqueue(say, "job").result()
+        try await eventually("the job's record arrives") { log.events.contains { $0.message == "job" } }
         await client.close()
         let records = log.events.filter { $0.source == "python" }
         #expect(
             records.map { "\($0.level) \($0.message)" } == [
                 "info at: 20", "notice at: 25", "warning at: 30", "error at: 40", "critical at: 50",
                 "info a\r\n 2020-01-01 00:00:00,000 CRITICAL shop: b", "info inner", "info inner!",
-                "info fails", "info mapped", "info thread", "info actor",
+                "info fails", "info mapped", "info thread", "info actor", "info job",
             ])
         #expect(records.first?.metadata?["task"] == .string(task.id))
         #expect(records.first?.metadata?["python.logger"] == "shop")
