@@ -392,7 +392,8 @@ folder(
         .executableTarget(
             name: "TestFunctions",
             dependencies: [
-                "Isthmus", "IsthmusGraph", "TestSupport", coreMetrics, "IsthmusTracing", tracing,
+                "Isthmus", "IsthmusGraph", "IsthmusLifecycle", "TestSupport", coreMetrics, "IsthmusTracing",
+                tracing,
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
             ], swiftSettings: settings),
         .executableTarget(

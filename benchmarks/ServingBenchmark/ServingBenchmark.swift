@@ -46,7 +46,7 @@ enum ServingBenchmark {
         await client.close()
     }
 
-    static func respond(to request: Request, with pool: ActorPool) async throws -> Response {
+    static func respond(to request: Request, with pool: ActorPool<Any>) async throws -> Response {
         let body = try await request.body.collect(upTo: bodyBytesMax)
         do {
             let answer = try await pool.call("many", [UInt8](buffer: body), as: [UInt8].self).value

@@ -32,7 +32,7 @@ struct PoolCallers: Sendable {
         var answers: [[[UInt8]]]
     }
 
-    private let pool: ActorPool
+    private let pool: ActorPool<Any>
     private let bodies: [[UInt8]]
 
     /// Runs until its input ends. It is on the main thread, so that reading blocks no thread of the callers.

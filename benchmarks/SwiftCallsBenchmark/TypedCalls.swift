@@ -25,7 +25,7 @@ enum TypedCalls {
         let pool = try await client.actorPool(
             .python("\(work):Adder"), size: 1, options: ActorOptions(restarts: .max),
             serving: ServingOptions())
-        let typed: TypedPool<Adder> = try await client.pool(
+        let typed: ActorPool<Adder> = try await client.pool(
             PythonBinding("Adder", []).constructor(in: work), size: 1)
         func contender(_ name: String, _ call: @escaping @Sendable () async throws -> Int) -> Contender {
             Contender(name: name, calls: calls) { calls in
@@ -41,7 +41,7 @@ enum TypedCalls {
     }
 }
 
-extension TypedPool where Instance == TypedCalls.Adder {
+extension ActorPool where Instance == TypedCalls.Adder {
     func add(a: Int, b: Int, options: TaskOptions? = nil) async throws -> Int {
         try await PythonBinding("add", [.pass(a), .pass(b)]).value(Int.self, in: self, options)
     }

@@ -367,7 +367,7 @@ ROWS: dict[str, list[Row]] = {
             "`anyActor` is for Swift's bindings. Those of Python take the pool itself",
         ),
         Row("batching, and a bound on a pool's queue", "Serving*; batched", "ServingOptions*"),
-        Row("the status of a pool", "ActorPool.status; PoolStatus*", "ActorPool.status; ActorPool.Status*"),
+        Row("the status of a pool", "ActorPool.status; PoolStatus*", "ActorPool.status; PoolStatus*"),
         Row("a full pool", "PoolFull", "IsthmusError.poolFull"),
         Row(
             "calls that pass waiting ones", "UNORDERED", "ActorOptions.keepsOrder", "Python: `ordered=False`"

@@ -18,7 +18,7 @@ TYPED_ROWS: dict[str, list[Row]] = {
             "TaskInput; Array.InputValue; Dictionary.InputValue; Optional.InputValue; RemoteTask.InputValue",
             _DIRECT,
         ),
-        Row("a pool with the methods of its class", "", "Client.pool*; TypedPool*; ConstructorCall", _DIRECT),
+        Row("a pool with the methods of its class", "", "Client.pool*; ConstructorCall", _DIRECT),
         Row("a folder of Python", "", "PythonProject", "Swift only: the plugin of SwiftPM finds it"),
         Row(
             "one `catch` for all failures",

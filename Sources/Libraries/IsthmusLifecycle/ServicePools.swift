@@ -8,15 +8,25 @@ extension IsthmusService {
     /// with the reason. After a restart of the cluster, it loads again in its latest version and size.
     ///
     /// A pool that is made while the service runs loads at once. Only its callers get its error.
+    ///
+    /// Swift functions and jobs find the pool by its constructor call, its name, and the module of `file`.
     public func pool<Instance>(
         _ constructor: ConstructorCall<Instance>, size: Int,
-        options: ActorOptions = ActorOptions(restarts: .max), serving: ServingOptions = ServingOptions()
-    ) -> TypedPool<Instance> {
-        let pool = perSession { client in
+        options: ActorOptions = ActorOptions(restarts: .max), serving: ServingOptions = ServingOptions(),
+        file: String = #fileID
+    ) -> ActorPool<Instance> {
+        var serving = serving
+        let identity =
+            serving.name ?? "\(file.prefix { $0 != "/" }) \(options.name ?? "") \(constructor.identity)"
+        serving.identity = identity
+        let pool = perSession { [serving] client in
             try await client.pool(constructor, size: size, options: options, serving: serving).actorPool
         }
         pools.add(pool)
-        return TypedPool { try await pool.value }
+        return ActorPool(
+            ServicePool(
+                constructor, identity: identity, loaded: { pool.present }, load: { try await pool.value },
+                isHere: { self.hasBegun }))
     }
 }
 
@@ -24,18 +34,18 @@ extension IsthmusService {
 final class ServicePools: Sendable {
     /// A pool holds its service, so a strong reference would keep the cluster of a forgotten service alive.
     private struct Reference: Sendable {
-        weak let pool: SessionValue<ActorPool>?
+        weak let pool: SessionValue<ActorPool<Any>>?
     }
 
     private struct State {
         var pools: [Reference] = []
         /// Set when `keepLoaded` has begun.
-        var latePools: AsyncStream<SessionValue<ActorPool>>.Continuation?
+        var latePools: AsyncStream<SessionValue<ActorPool<Any>>>.Continuation?
     }
 
     private let state = ClientMutex(State())
 
-    func add(_ pool: SessionValue<ActorPool>) {
+    func add(_ pool: SessionValue<ActorPool<Any>>) {
         let latePools = state.withLock { state in
             state.pools.append(Reference(pool: pool))
             return state.latePools
@@ -53,7 +63,7 @@ final class ServicePools: Sendable {
 
     /// Runs until it is cancelled, or until a pool that was made in advance has failed to load at first.
     func keepLoaded() async throws {
-        let (latePools, continuation) = AsyncStream.makeStream(of: SessionValue<ActorPool>.self)
+        let (latePools, continuation) = AsyncStream.makeStream(of: SessionValue<ActorPool<Any>>.self)
         let early = state.withLock { state in
             state.latePools = continuation
             return state.pools

@@ -28,13 +28,16 @@ public final class SessionValue<Value: Sendable>: Sendable {
         get async throws {
             guard TaskContext.current == nil || service.hasBegun else {
                 throw IsthmusError.invalidOptions(
-                    "the pools and perSession values of a server are in its process, and a Swift function "
-                        + "runs in another: submit a function, or make a pool with the client of the task")
+                    "the perSession values of a server are in its process, and a Swift function runs in "
+                        + "another, where it can only call the methods of a typed pool")
             }
             let client = try await service.client
             return try await promise(for: client).value
         }
     }
+
+    /// The value that was made last, without waiting.
+    var present: Value? { try? current.withLock { $0?.promise }?.result?.get() }
 
     /// Forgets the value, so that the next caller makes another. It is for what has ended before its session,
     /// such as a `PythonObject` whose interpreter was killed. The old value is not closed.

@@ -35,7 +35,7 @@ private let source = """
         def count(self, start): yield from count(start)
     """
 
-private func python(_ name: String) -> TaskFunction { .python(source: source, name: name) }
+func python(_ name: String) -> TaskFunction { .python(source: source, name: name) }
 
 /// How long a step waits for what another caller may have taken.
 private let patience = Duration.milliseconds(20)
@@ -43,7 +43,8 @@ private let patience = Duration.milliseconds(20)
 enum Kind: String, CaseIterable {
     case task, swiftTask, command, largeValue, graph, map, stream, actor, swiftActor, pool, servingPool
     case poolCall, poolStream, object, closure, interpreter, queue, message, topic, lock, event, cache, job
-    case schedule, detached, attached, block, coroutine
+    case schedule, detached, attached, block, coroutine, pythonCall, swiftCall, poolMethod, swiftStream
+    case swiftPool
 
     /// - Parameter number: no other step has it.
     func make(_ client: Client, _ number: Int) async throws -> Handle {
@@ -56,7 +57,7 @@ enum Kind: String, CaseIterable {
         case .map: try await Self.map(client, number)
         case .stream: Self.handle(try await client.stream(python("count"), number), from: number)
         case .actor: Self.handle(try await client.actor(python("Shop")))
-        case .swiftActor: Self.handle(try await client.actor(.swift("Doubler")))
+        case .swiftActor: Self.handle(try await client.actor(Names.doubler()))
         case .pool: try await Self.pool(client, number)
         case .servingPool: try await Self.servingPool(client, number)
         case .poolCall:
@@ -82,6 +83,11 @@ enum Kind: String, CaseIterable {
         case .attached: try await Self.attached(client, number)
         case .block: try await Self.block(client, number)
         case .coroutine: try await Self.coroutine(client)
+        case .pythonCall: Self.verbs(of: pythonDouble, isSwift: false, client)
+        case .swiftCall: Self.verbs(of: swiftDouble, isSwift: true, client)
+        case .poolMethod: try await Self.poolMethod(client)
+        case .swiftStream: Self.handle(try await client.stream(Names.count(number)), from: number)
+        case .swiftPool: try await Self.swiftPool(client)
         }
     }
 }
@@ -201,7 +207,7 @@ extension Kind {
         }
     }
 
-    private static func handle(_ pool: ActorPool, call: @escaping @Sendable (Int) async throws -> Void)
+    private static func handle(_ pool: ActorPool<Any>, call: @escaping @Sendable (Int) async throws -> Void)
         -> Handle
     {
         Handle { number in

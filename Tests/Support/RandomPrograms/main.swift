@@ -4,14 +4,22 @@
 
 import Isthmus
 
-actor Doubler {}
-
 var registry = TaskRegistry()
-registry.register("double") { (number: Int) in 2 * number }
-registry.registerActor("Doubler") {
+registry.register(Names.double) { number in 2 * number }
+registry.register(Names.count) { start in
+    AsyncStream { continuation in
+        for number in start..<start + 3 { continuation.yield(number) }
+        continuation.finish()
+    }
+}
+registry.register(Names.doubler) {
     Doubler()
 } methods: { actor in
-    actor.method("double") { (_: isolated Doubler, number: Int) in 2 * number }
+    actor.method(Names.double) { (_: isolated Doubler, number: Int) in 2 * number }
+}
+registry.register(Names.twoSteps) { isSwift, number in
+    let call = isSwift ? swiftDouble : pythonDouble
+    return try await Steps.run("second", call(TaskArgument(Steps.start("first", call(TaskArgument(number))))))
 }
 await registry.serveIfExecutor()
 

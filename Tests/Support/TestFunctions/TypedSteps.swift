@@ -1,5 +1,6 @@
 import Foundation
 import Isthmus
+import IsthmusLifecycle
 
 struct Declined: Error, Codable {
     let reason: String
@@ -14,6 +15,12 @@ private func python<Value>(_ body: String, _ arguments: TaskArgument..., as: Val
     let function = TaskFunction.python(source: "import datetime\ndef f(values): return \(body)", name: "f")
     return TaskCall(function, arguments)
 }
+
+/// As in a server, whose executors have its globals, but never start its service.
+private let classifier: ActorPool<Int> = IsthmusService(.embedded())
+    .pool(
+        PythonBinding("Classifier", [.pass("v1"), .pass(5, as: "size")])
+            .constructor(in: "depot", batching: ["classify": 4]), size: 1, file: "IsthmusTests/")
 
 /// Jobs whose steps take other steps and throw errors of their own.
 func registerTypedSteps(in registry: inout TaskRegistry) {
@@ -50,6 +57,12 @@ func registerTypedSteps(in registry: inout TaskRegistry) {
             } catch IsthmusError.swift(let failure) { caught.append(failure.type) }
         }
         return caught.joined(separator: ", ")
+    }
+    registry.register("poolSteps") { () async throws -> [String] in
+        struct Label: Decodable { let text: String }
+        let classify = PythonBinding("classify", [.pass(["order": 5, "total": 0])])
+        let label: Label = try await Steps.run("classify", classify.call(in: classifier))
+        return [label.text, try await PythonBinding("version", []).value(String.self, in: classifier, nil)]
     }
     registry.register("raisingStep") { () async throws -> Int in
         try await Steps.run("open", python("open('/nonexistent/order')", as: Int.self))

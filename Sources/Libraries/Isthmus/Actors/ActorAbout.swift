@@ -1,5 +1,15 @@
 import FoundationEssentials
 import TaskModel
+import Wire
+
+/// Lets other processes find the actors of a pool. They call the latest generation in which all actors have
+/// answered a call, as `remote_pools.py` does.
+struct PoolMember: Hashable, Sendable, Codable {
+    let id: String
+    /// It grows with each `replace`.
+    let generation: Int
+    let size: Int
+}
 
 /// What a caller has to know of an actor. The scheduler and handles carry it as JSON.
 struct ActorAbout: Hashable, Sendable {
@@ -11,9 +21,10 @@ struct ActorAbout: Hashable, Sendable {
         var repeatCallsOfPython: Bool?
         var hints: Bool?
         var version: String?
+        var pool: PoolMember?
 
         enum CodingKeys: String, CodingKey {
-            case language, type, hints, version
+            case language, type, hints, version, pool
             case repeatCalls = "repeat"
             case repeatCallsOfPython = "repeat_calls"
         }
@@ -27,8 +38,11 @@ struct ActorAbout: Hashable, Sendable {
     private let usesHints: Bool
     /// For a member of a pool with a name: the digest of what it was made from.
     let version: String?
+    let pool: PoolMember?
 
-    init(_ constructor: TaskFunction, repeatsCalls: Bool, version: String? = nil) throws {
+    init(_ constructor: TaskFunction, repeatsCalls: Bool, version: String? = nil, pool: PoolMember? = nil)
+        throws
+    {
         guard constructor.kind == .swift || constructor.kind == .python else {
             throw IsthmusError.invalidFunction(
                 "\(constructor) cannot be an actor: give a Python class, or a registered Swift actor")
@@ -43,6 +57,10 @@ struct ActorAbout: Hashable, Sendable {
         if usesHints { fields["hints"] = .bool(true) }
         self.version = version
         if let version { fields["version"] = .string(version) }
+        self.pool = pool
+        if let pool {
+            fields["pool"] = try NeutralValue(encoding: pool).decoded(as: DynamicValue.self)
+        }
         let encoder = JSONEncoder()
         // Equal actors then have equal options, of which a client has a limited number.
         encoder.outputFormatting = .sortedKeys
@@ -54,6 +72,7 @@ struct ActorAbout: Hashable, Sendable {
         (self.text, usesHints) = (text, fields.hints ?? false)
         (type, isSwift) = (fields.type, fields.language == "swift")
         version = fields.version
+        pool = fields.pool
         repeatsCalls = fields.repeatCalls ?? fields.repeatCallsOfPython ?? false
     }
 

@@ -32,6 +32,7 @@ public struct ActorOptions: Hashable, Sendable {
     public var keepsOrder = true
     /// See `ActorAbout.version`.
     var version: String?
+    var pool: PoolMember?
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(

@@ -48,7 +48,8 @@ extension Client {
     func createActor(
         _ constructor: TaskFunction, _ call: EncodedCall, _ options: ActorOptions, code: ShippedCode? = nil
     ) async throws -> RemoteActor {
-        let about = try ActorAbout(constructor, repeatsCalls: options.repeatsCalls, version: options.version)
+        let about = try ActorAbout(
+            constructor, repeatsCalls: options.repeatsCalls, version: options.version, pool: options.pool)
         var ofHost = try options.ofHost(about, in: lease.session)
         ofHost.actorCode = code?.restart
         guard options.outlivesClient, !lease.session.isDetached else {

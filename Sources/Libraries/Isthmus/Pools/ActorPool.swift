@@ -14,7 +14,7 @@ extension Client {
     nonisolated(nonsending) public func actorPool<each Argument: Encodable>(
         _ constructor: TaskFunction, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], size: Int, options: ActorOptions = ActorOptions()
-    ) async throws -> ActorPool {
+    ) async throws -> ActorPool<Any> {
         var encoder = CallEncoder(constructor)
         for argument in repeat each arguments { try encoder.append(argument) }
         let version = PoolVersion(constructor, try encoder.finish(keywords: keywords), settings.shipment.code)
@@ -32,7 +32,7 @@ extension Client {
         _ constructor: TaskFunction, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], size: Int, options: ActorOptions = ActorOptions(),
         serving: ServingOptions
-    ) async throws -> ActorPool {
+    ) async throws -> ActorPool<Any> {
         var encoder = CallEncoder(constructor)
         for argument in repeat each arguments { try encoder.append(argument) }
         let version = PoolVersion(constructor, try encoder.finish(keywords: keywords), settings.shipment.code)
@@ -40,29 +40,118 @@ extension Client {
     }
 }
 
+/// What a pool is doing.
+public struct PoolStatus: Hashable, Sendable {
+    /// The actors that have not ended.
+    public let size: Int
+    /// Those among them that are not known to be starting or stuck.
+    public let ready: Int
+    /// The calls that no actor has yet.
+    public let waitingCalls: Int
+    /// The calls that actors have.
+    public let runningCalls: Int
+    /// One sentence for each actor that is not ready, with the reason.
+    public let problems: [String]
+}
+
 /// Equal actors with one queue. Each call goes to an actor that is ready and free.
-public struct ActorPool: Sendable {
-    /// What a pool is doing.
-    public struct Status: Hashable, Sendable {
-        /// The actors that have not ended.
-        public let size: Int
-        /// Those among them that are not known to be starting or stuck.
-        public let ready: Int
-        /// The calls that no actor has yet.
-        public let waitingCalls: Int
-        /// The calls that actors have.
-        public let runningCalls: Int
-        /// One sentence for each actor that is not ready, with the reason.
-        public let problems: [String]
+///
+///     let classifier = python.pool(Shop.Classifier.make(weights: "v1"), size: 2)
+///     let label = try await classifier.classify(image: bytes)
+///     try await Steps.run("classify", classifier.classify(image: bytes))
+///
+/// Generated bindings add the methods of a Python class to its pool. A batched method takes and returns
+/// single values there, and the pool forms the batches. An `ActorPool<Any>` takes the names of methods.
+public struct ActorPool<Instance>: Sendable {
+    enum Source: Sendable {
+        case client(PoolMembership)
+        case service(ServicePool)
     }
 
-    let members: PoolMembership
-    private var dispatcher: PoolDispatcher { members.dispatcher }
+    let source: Source
 
-    init(_ members: PoolMembership) { self.members = members }
+    init(_ members: PoolMembership) { source = .client(members) }
+
+    package init(_ pool: ServicePool) { source = .service(pool) }
+
+    /// Nil while a service loads the pool.
+    private var loaded: PoolMembership? {
+        switch source {
+        case .client(let members): members
+        case .service(let pool): pool.loaded()?.members
+        }
+    }
+
+    /// The same pool without its type. A service makes another one after each restart of its cluster, so do
+    /// not keep this value.
+    nonisolated(nonsending) public var actorPool: ActorPool<Any> {
+        get async throws {
+            switch source {
+            case .client(let members): ActorPool<Any>(members)
+            case .service(let pool): try await pool.load()
+            }
+        }
+    }
 
     /// Its present members, which can also be called one by one.
-    public var actors: [RemoteActor] { dispatcher.memberHandles }
+    public var actors: [RemoteActor] { loaded?.dispatcher.memberHandles ?? [] }
+
+    /// What this client knows of the pool now.
+    public var status: PoolStatus {
+        loaded?.dispatcher.state.withLock { $0.queue.status }
+            ?? PoolStatus(size: 0, ready: 0, waitingCalls: 0, runningCalls: 0, problems: ["it is not loaded"])
+    }
+
+    /// Throws unless an actor is ready and the scheduler is reachable, with the reasons. It asks nobody, so
+    /// it suits a health check.
+    @_disfavoredOverload public func checkHealth() throws {
+        let status = status
+        let isInOutage = loaded?.dispatcher.session.state.withLock { $0.isInOutage } ?? false
+        guard isInOutage || status.ready == 0 else { return }
+        let detail =
+            isInOutage
+            ? "The pool has no connection to the scheduler"
+            : "No actor of the pool is ready: \(status.problems.joined(separator: "; "))"
+        throw loaded?.refusal(detail)
+            ?? IsthmusError.refused(
+                TaskFailure(task: "", function: "pool", attempt: 0, worker: "", detail: detail, output: ""))
+    }
+
+    /// Waits until the constructors of all actors have run, also those that are restarting.
+    ///
+    /// - Throws: the error of a constructor, also of one that keeps failing at restarts; why an actor has
+    ///   ended; `IsthmusError.invalidOptions` if `batching` names an unknown method, or lacks one that has
+    ///   `@isthmus.batched`; `CancellationError`.
+    public func ready() async throws { try await actorPool.members.ready() }
+
+    /// Adds actors and waits until they are ready, or removes some as `replace` does. Actors that have ended
+    /// are replaced.
+    ///
+    /// - Throws: what `replace` throws. The pool then stays as it was.
+    public func resize(to size: Int) async throws { try await actorPool.members.resize(to: size) }
+
+    /// Starts a new version beside the present one, and gives it the calls as soon as it is ready. If it
+    /// cannot load, this throws and the present version stays.
+    public func replace(with constructor: ConstructorCall<Instance>) async throws {
+        try await actorPool.replace(
+            with: constructor.function, constructor.arguments, keywords: constructor.arguments.keywords)
+    }
+
+    /// Ends all actors at once; see `RemoteActor.kill`.
+    @_disfavoredOverload public func kill() async throws { try await actorPool.members.kill() }
+
+    /// Stops the streams, waits for the other calls that were made so far, then ends the actors. An actor
+    /// whose constructor keeps failing is given up, and the calls that need it fail with that error.
+    @_disfavoredOverload public func close() async throws { try await actorPool.members.close() }
+}
+
+extension ActorPool where Instance == Any {
+    var members: PoolMembership {
+        guard case .client(let members) = source else { preconditionFailure("a service's pool has a type") }
+        return members
+    }
+
+    private var dispatcher: PoolDispatcher { members.dispatcher }
 
     /// The member that has the fewest unfinished calls now. Its calls count as those of the pool, but pass
     /// the queue by; see `anyActor`.
@@ -78,20 +167,6 @@ public struct ActorPool: Sendable {
         var actor = dispatcher.anyMember
         actor.pool = .whole(self)
         return actor
-    }
-
-    /// What this client knows of the pool now.
-    public var status: Status { dispatcher.state.withLock { $0.queue.status } }
-
-    /// Throws unless an actor is ready and the scheduler is reachable, with the reasons. It asks nobody, so
-    /// it suits a health check.
-    public func checkHealth() throws {
-        if dispatcher.session.state.withLock({ $0.isInOutage }) {
-            throw members.refusal("The pool has no connection to the scheduler")
-        }
-        let status = status
-        guard status.ready == 0 else { return }
-        throw members.refusal("No actor of the pool is ready: \(status.problems.joined(separator: "; "))")
     }
 
     /// Calls a method of one of the actors; see `RemoteActor.call`.
@@ -139,19 +214,6 @@ public struct ActorPool: Sendable {
             pool: PoolCalls(method: method, dispatcher: dispatcher))
     }
 
-    /// Waits until the constructors of all actors have run, also those that are restarting.
-    ///
-    /// - Throws: the error of a constructor, also of one that keeps failing at restarts; why an actor has
-    ///   ended; `IsthmusError.invalidOptions` if `batching` names an unknown method, or lacks one that has
-    ///   `@isthmus.batched`; `CancellationError`.
-    public func ready() async throws { try await members.ready() }
-
-    /// Adds actors and waits until they are ready, or removes some as `replace` does. Actors that have ended
-    /// are replaced.
-    ///
-    /// - Throws: what `replace` throws. The pool then stays as it was.
-    public func resize(to size: Int) async throws { try await members.resize(to: size) }
-
     /// Starts new actors beside the present ones, and gives them the calls as soon as all are ready. Returns
     /// when the calls of the former ones have ended. One that has a stream ends after it.
     ///
@@ -168,13 +230,6 @@ public struct ActorPool: Sendable {
         for argument in repeat each arguments { try encoder.append(argument) }
         try await members.replace(with: constructor, try encoder.finish(keywords: keywords))
     }
-
-    /// Ends all actors at once; see `RemoteActor.kill`.
-    public func kill() async throws { try await members.kill() }
-
-    /// Stops the streams, waits for the other calls that were made so far, then ends the actors. An actor
-    /// whose constructor keeps failing is given up, and the calls that need it fail with that error.
-    public func close() async throws { try await members.close() }
 }
 
 /// What a handle has to do with a pool.
@@ -182,7 +237,7 @@ enum PoolRole: Sendable {
     /// Its calls count for this member.
     case member(PoolDispatcher, Replica)
     /// Its calls go through the queue.
-    case whole(ActorPool)
+    case whole(ActorPool<Any>)
 }
 
 /// Passes the elements of a map to a pool.

@@ -1,6 +1,7 @@
 // Creates and ends the actors of a pool.
 
 import Logging
+import Posix
 import TaskModel
 import Wire
 
@@ -9,6 +10,8 @@ extension Limits {
     fileprivate static let poolProbePause = Duration.milliseconds(100)
     /// A failure that is reported so soon after a wait has begun may have a cause that was mended before.
     fileprivate static let poolStaleFailureTime = Duration.seconds(1)
+    /// How often the programs that share a pool look for a new version.
+    fileprivate static let poolFollowInterval = Duration.milliseconds(500)
 }
 
 final class PoolMembership: Sendable {
@@ -17,6 +20,7 @@ final class PoolMembership: Sendable {
     let dispatcher: PoolDispatcher
     let options: ActorOptions
     let client: Client
+    let address: PoolAddress
     private let plan: PoolPlan
     private let label: PoolLabel
     private let stage = ClientMutex((isClosing: false, isOver: false))
@@ -36,14 +40,21 @@ final class PoolMembership: Sendable {
         }
         self.client = client
         self.options = options
+        address = PoolAddress(
+            identity: serving?.name ?? serving?.identity ?? "\(randomUInt64())", version.constructor,
+            batching: serving?.batching ?? [:])
         plan = PoolPlan(version, size: size, options, serving)
         SessionValueAttempt.current?.add(plan)
         label = PoolLabel(
             serving?.name ?? options.name ?? version.constructor.shortName, in: client.lease.session)
         dispatcher = PoolDispatcher(
             client.lease, options, serving: serving, name: label.text)
+        if isShared, let generation = try await laterGeneration()?.pool?.generation {
+            plan.replace(with: plan.version.renumbered(generation, foreignDigest: plan.version.foreignDigest))
+        }
         let replicas = try await start(plan.size, of: plan.version, awaitsThem: false)
         dispatcher.state.withLock { _ in for replica in replicas { replica.role = .member } }
+        if isShared { followOtherPrograms() }
     }
 
     /// Whether other programs may use its actors too.
@@ -69,7 +80,8 @@ final class PoolMembership: Sendable {
     private func start(_ count: Int, of version: PoolVersion, awaitsThem: Bool) async throws -> [Replica] {
         var started: [Replica] = []
         do {
-            var taken = Set(dispatcher.state.withLock { $0.queue.replicas.map(\.number) })
+            // The generations of a shared pool differ in their names.
+            var taken = Set(isShared ? [] : dispatcher.state.withLock { $0.queue.replicas.map(\.number) })
             for number in 0... where taken.insert(number).inserted {
                 if started.count == count { break }
                 let actor = try await actor(number, of: version)
@@ -86,16 +98,21 @@ final class PoolMembership: Sendable {
             return started
         } catch {
             // In a Swift task of its own, because this one may be cancelled.
-            if !isShared { await Task { [started] in await remove(started) }.value }
+            let endsThem = !isShared || (awaitsThem && version.foreignDigest == nil)
+            await Task { [started] in await remove(started, endsThem: endsThem) }.value
             throw error
         }
     }
 
     private func actor(_ number: Int, of version: PoolVersion) async throws -> RemoteActor {
-        if let name = dispatcher.serving?.name {
-            return try await version.sharedActor(named: "\(name)-\(number)", options, client)
-        }
         var own = options
+        if dispatcher.serving != nil {
+            own.pool = PoolMember(id: address.id, generation: version.generation, size: plan.size)
+        }
+        if let name = dispatcher.serving?.name {
+            let suffix = version.generation == 0 ? "" : ".\(version.generation)"
+            return try await version.sharedActor(named: "\(name)-\(number)\(suffix)", own, client)
+        }
         own.name = options.name.map { "\($0)-\(number)" }
         return try await client.createActor(version.constructor, version.call, own, code: version.code)
     }
@@ -142,16 +159,13 @@ final class PoolMembership: Sendable {
 
     // MARK: Changing
 
-    private func checkIsOwn() throws(IsthmusError) {
-        guard isShared else { return }
-        throw .invalidOptions(
-            "a pool with a name keeps its version and size, because the other programs would not follow: "
-                + "make a pool with another name")
-    }
-
     func resize(to size: Int) async throws {
         try Self.check(size: size)
-        try checkIsOwn()
+        guard !isShared else {
+            throw IsthmusError.invalidOptions(
+                "a pool with a name keeps its size, because each program says how many actors it uses: make "
+                    + "a pool with the same name and another size")
+        }
         let turn = try await turns.enter()
         defer { turns.leave(turn) }
         let living = try await livingMembers()
@@ -172,9 +186,9 @@ final class PoolMembership: Sendable {
     }
 
     func replace(with constructor: TaskFunction, _ call: EncodedCall) async throws {
-        try checkIsOwn()
         let turn = try await turns.enter()
         defer { turns.leave(turn) }
+        if isShared { try await follow() }
         let present = plan.version.constructor
         guard (present.kind, present.usesHints) == (constructor.kind, constructor.usesHints) else {
             throw IsthmusError.invalidOptions(
@@ -183,7 +197,7 @@ final class PoolMembership: Sendable {
         }
         let (shipment, session) = (client.settings.shipment, dispatcher.session)
         let formerFiles = present.kind == .python ? try shipment.restartIfChanged(in: session) : nil
-        let version = PoolVersion(constructor, call, shipment.code)
+        let version = PoolVersion(constructor, call, shipment.code, generation: plan.version.generation + 1)
         let started: [Replica]
         do {
             started = try await start(plan.size, of: version, awaitsThem: true)
@@ -194,6 +208,40 @@ final class PoolMembership: Sendable {
         }
         plan.replace(with: version)
         try await setMembers(started)
+    }
+
+    /// Describes the actors that another program's `replace` has made ready; nil if there are none.
+    private func laterGeneration() async throws -> ActorAbout? {
+        let answering = try await client.actors().filter { $0.endedCalls > 0 }.map(\.actor.about)
+        let generations = Dictionary(grouping: answering.filter { $0.pool?.id == address.id }) {
+            $0.pool?.generation ?? 0
+        }
+        return generations.filter {
+            $0.key > plan.version.generation && $0.value.count >= $0.value[0].pool?.size ?? 0
+        }
+        .max { $0.key < $1.key }?.value[0]
+    }
+
+    private func follow() async throws {
+        guard let about = try await laterGeneration(), let pool = about.pool else { return }
+        let version = plan.version.renumbered(pool.generation, foreignDigest: about.version)
+        let found = try await start(min(plan.size, pool.size), of: version, awaitsThem: true)
+        plan.replace(with: version)
+        try await setMembers(found)
+    }
+
+    private func followOtherPrograms() {
+        let session = client.sessionNumber
+        Task.detached { [weak self] in
+            while (try? await Task.sleep(for: Limits.poolFollowInterval)) != nil {
+                guard let self, !stage.withLock({ $0.isOver }), !dispatcher.session.isOver,
+                    client.sessionNumber == session, let turn = try? await turns.enter()
+                else { return }
+                // The next round tries again, and the calls report a pool that has no actors.
+                try? await follow()
+                turns.leave(turn)
+            }
+        }
     }
 
     /// The former members leave even if the caller does not wait for that.
@@ -219,11 +267,25 @@ final class PoolMembership: Sendable {
     /// It does not wait for streams, because the caller may be the one who reads them.
     private func retire(_ replica: Replica) async {
         await wait { replica.load == replica.longTasks }
-        guard dispatcher.state.withLock({ _ in replica.load > 0 }) else { return await remove([replica]) }
+        guard dispatcher.state.withLock({ _ in replica.load > 0 }) else { return await release(replica) }
         Task.detached { [self] in
             await wait { replica.load == 0 }
-            await remove([replica])
+            await release(replica)
         }
+    }
+
+    /// The program that has replaced an actor ends it, once the calls of jobs and other programs have left.
+    private func release(_ replica: Replica) async {
+        let endsIt = plan.version.foreignDigest == nil
+        if endsIt, dispatcher.serving != nil, dispatcher.state.withLock({ _ in replica.isReady }) {
+            if isShared { try? await Task.sleep(for: Limits.poolFollowInterval * 2) }
+            while let status = try? await replica.actor.status(), status.isRunning,
+                status.waitingCalls + status.runningCalls > 0
+            {
+                try? await Task.sleep(for: Limits.poolProbePause)
+            }
+        }
+        await remove([replica], endsThem: endsIt)
     }
 
     private func wait(until isOver: () -> Bool) async {
@@ -234,8 +296,8 @@ final class PoolMembership: Sendable {
 
     // MARK: Ending
 
-    private func remove(_ replicas: [Replica]) async {
-        for replica in replicas {
+    private func remove(_ replicas: [Replica], endsThem: Bool) async {
+        for replica in replicas where endsThem {
             do {
                 try await replica.actor.end()
             } catch {

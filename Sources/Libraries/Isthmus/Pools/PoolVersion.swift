@@ -9,10 +9,18 @@ final class PoolVersion: Sendable {
     let constructor: TaskFunction
     let call: EncodedCall
     let code: ShippedCode
+    let generation: Int
+    /// The digest of a version that another program has made. The constructor is then that of an earlier one.
+    let foreignDigest: String?
     /// The checksums of the modules that its actors have imported from files outside of installed packages.
     private let modules = ClientMutex<[String: NeutralValue]>([:])
 
-    init(_ constructor: TaskFunction, _ call: EncodedCall, _ code: ShippedCode) {
+    init(
+        _ constructor: TaskFunction, _ call: EncodedCall, _ code: ShippedCode, generation: Int = 0,
+        foreignDigest: String? = nil
+    ) {
+        self.generation = generation
+        self.foreignDigest = foreignDigest
         self.constructor = constructor
         self.call = call
         self.code = code
@@ -22,6 +30,10 @@ final class PoolVersion: Sendable {
     /// decode unless they are so malformed that no executor can start an actor with them.
     fileprivate var arguments: NeutralValue? {
         (try? NeutralValue(viewing: .array(call.encoding.joined())))?.withSortedKeys
+    }
+
+    func renumbered(_ generation: Int, foreignDigest: String?) -> PoolVersion {
+        PoolVersion(constructor, call, code, generation: generation, foreignDigest: foreignDigest)
     }
 
     /// Finds the actor with this name, or makes one that outlives the client.
@@ -37,9 +49,10 @@ final class PoolVersion: Sendable {
         for (path, file) in code.files.sorted(by: { $0.key < $1.key }) {
             content += Array(path.utf8) + blake2b128(file.content)
         }
-        options.version = blake2b128(content).map { String($0, radix: 16) }.joined(separator: ".")
+        options.version =
+            foreignDigest ?? blake2b128(content).map { String($0, radix: 16) }.joined(separator: ".")
         var found = try await client.findActor(name)
-        if found == nil {
+        if found == nil, foreignDigest == nil {
             do {
                 return try await client.createActor(constructor, call, options, code: code)
             } catch IsthmusError.refused(let failure) {
@@ -50,8 +63,10 @@ final class PoolVersion: Sendable {
         }
         guard let found, found.about.version == options.version else {
             throw IsthmusError.invalidOptions(
-                "the actor \(name) has another class, other arguments or other code than this pool: put your "
-                    + "release into the pool's name, or kill the old actors first")
+                found == nil
+                    ? "the actor \(name) has ended, and another program has made it: call `replace`"
+                    : "the actor \(name) has another class, other arguments or other code than this pool: "
+                        + "put your release into the pool's name, or kill the old actors first")
         }
         return found
     }
@@ -73,7 +88,7 @@ final class PoolVersion: Sendable {
 
 extension NeutralValue {
     /// Equal dictionaries of Swift differ in their order.
-    fileprivate var withSortedKeys: NeutralValue {
+    var withSortedKeys: NeutralValue {
         switch withoutOrigin {
         case .array(let elements): .array(elements.map(\.withSortedKeys))
         case .map(let pairs):

@@ -47,8 +47,8 @@ struct ActorReport: Sendable {
 }
 
 extension PoolQueue {
-    var status: ActorPool.Status {
-        ActorPool.Status(
+    var status: PoolStatus {
+        PoolStatus(
             size: members.count { $0.end == nil }, ready: members.count(where: \.isReady),
             waitingCalls: waitingCount,
             runningCalls: tasks.values.reduce(0) { $0 + $1.calls.count { !$0.isOver } },

@@ -24,10 +24,13 @@ public struct ServingOptions: Hashable, Sendable {
     /// The `TaskOptions.timeout` of the calls and streams that set none.
     public var timeout: Duration?
     /// Programs that make a pool with the same name share its actors, `name-0`, `name-1` and so on. These
-    /// live until `kill`: `close` only ends this program's use of them. It cannot be resized or replaced.
+    /// live until `kill`: `close` only ends this program's use of them. All follow a `replace` by one of
+    /// them. It cannot be resized.
     public var name: String?
-    /// Whether the callers tell the columns of a batched method from its settings, as a `TypedPool` does.
+    /// Whether the callers tell the columns of a batched method from its settings, as generated methods do.
     var passesSettings = false
+    /// What the jobs of a service know its pool by; see `ServicePool`.
+    package var identity: String?
 
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(

@@ -4,7 +4,13 @@
 ///     registry.register(tokenize) { text in text.split(separator: " ").map(String.init) }
 ///     let words = try await client.submit(tokenize("a narrow piece of land")).value
 ///
-/// Write the type without `async` and `throws`; the registered function may be both.
+/// Write the type without `async` and `throws`; the registered function may be both. The same names serve
+/// for a stream, whose result is a `RemoteStream`, for an actor, whose result is its type, and for a method:
+///
+///     let words = SwiftFunction<(String) -> RemoteStream<String>>("words")
+///     let counter = SwiftFunction<(Int) -> Counter>("Counter")
+///     let add = SwiftFunction<(Int) -> Int>("add")
+///     let sum = try await client.actor(counter(10)).call(add(5)).value
 public struct SwiftFunction<Signature>: Sendable {
     /// The name under which workers offer the function, and Python calls it.
     public let name: String
@@ -32,6 +38,20 @@ public struct SwiftFunction<Signature>: Sendable {
         _ arguments: repeat each Argument
     ) -> TaskCall<NoValue> where Signature == (repeat each Argument) -> Void {
         TaskCall(.swift(name), repeat each arguments)
+    }
+
+    /// A call of a stream, for `ClientProvider.stream`.
+    public func callAsFunction<each Argument: Encodable & Sendable, Item>(
+        _ arguments: repeat each Argument
+    ) -> StreamCall<Item> where Signature == (repeat each Argument) -> RemoteStream<Item> {
+        StreamCall(function: .swift(name), arguments: BoundArguments(repeat each arguments))
+    }
+
+    /// A call of an actor's constructor, for `Client.actor` and `Client.pool`.
+    public func callAsFunction<each Argument: Encodable & Sendable, Instance: Actor>(
+        _ arguments: repeat each Argument
+    ) -> ConstructorCall<Instance> where Signature == (repeat each Argument) -> Instance {
+        ConstructorCall(function: .swift(name), arguments: BoundArguments(repeat each arguments))
     }
 
     /// A call in which tasks stand for their values.

@@ -20,24 +20,24 @@ public struct TaskCall<Value: Decodable & Sendable>: Sendable {
         _ function: TaskFunction, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], as type: Value.Type = Value.self
     ) {
-        var bound = BoundArguments(keywords: keywords)
-        for argument in repeat each arguments { bound.positional.append(argument) }
+        var bound = BoundArguments(repeat each arguments)
+        bound.keywords = keywords
         self.init(function, bound: bound)
     }
 }
 
-/// A Python generator with its arguments and the type of its items, for `ClientProvider.stream`.
+/// A generator with its arguments and the type of its items, for `ClientProvider.stream`.
 public struct StreamCall<Item: Decodable & Sendable>: Sendable {
     let function: TaskFunction
     let arguments: BoundArguments
 }
 
-/// A Python class with the arguments of its constructor, from which a `TypedPool` makes its actors.
-public struct ConstructorCall<Instance: Sendable>: Sendable {
+/// A class with the arguments of its constructor, from which an actor or an `ActorPool` is made.
+public struct ConstructorCall<Instance>: Sendable {
     let function: TaskFunction
     let arguments: BoundArguments
     /// The methods that take batches, each with its largest batch.
-    let batching: [String: Int]
+    var batching: [String: Int] = [:]
 }
 
 /// The arguments of a typed call.
@@ -51,6 +51,12 @@ struct BoundArguments: Encodable, Sendable {
     var problem: IsthmusError?
 
     func encode(to encoder: any Encoder) { preconditionFailure("CallEncoder spreads bound arguments") }
+}
+
+extension BoundArguments {
+    init<each Argument: Encodable & Sendable>(_ arguments: repeat each Argument) {
+        for argument in repeat each arguments { positional.append(argument) }
+    }
 }
 
 extension PythonBinding {

@@ -22,7 +22,7 @@ import Testing
 
     /// Asks a pool for its status whenever it gets a value.
     private final class CuriousBackend: MetricsFactory, CounterHandler, RecorderHandler, TimerHandler {
-        let pool = Mutex<ActorPool?>(nil)
+        let pool = Mutex<ActorPool<Any>?>(nil)
         let answers = Atomic(0)
 
         private func ask() {

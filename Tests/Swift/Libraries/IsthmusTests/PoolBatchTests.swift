@@ -30,7 +30,7 @@ import Testing
                     return [value + str(n).encode() for n, value in zip(numbers, values)]
             """, name: "Model")
 
-    private func pool() async throws -> ActorPool {
+    private func pool() async throws -> ActorPool<Any> {
         try await SharedCluster.client.actorPool(
             Self.model, size: 1, options: ActorOptions(restarts: 1, repeatsCalls: true),
             serving: ServingOptions(batching: ["do": 4]))
@@ -39,7 +39,7 @@ import Testing
     private func bytes(_ count: Int) -> Data { Data((0..<count).map { UInt8($0 % 251) }) }
 
     /// Returns once such a batch was direct. Only that has not waited at the scheduler.
-    private func warm(_ pool: ActorPool, _ verb: String = "echo", _ value: Data = Data()) async throws {
+    private func warm(_ pool: ActorPool<Any>, _ verb: String = "echo", _ value: Data = Data()) async throws {
         try await eventually("a batch is direct") {
             let call = try await pool.call("do", verb, value, as: Data.self)
             #expect(try await call.value == value)

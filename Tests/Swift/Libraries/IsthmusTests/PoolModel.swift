@@ -75,7 +75,7 @@ final class PoolModel: Sendable {
     func pool(
         size: Int = 2, _ options: ActorOptions = ActorOptions(), serving: ServingOptions? = ServingOptions(),
         client: Client? = nil
-    ) async throws -> ActorPool {
+    ) async throws -> ActorPool<Any> {
         let client = if let client { client } else { try await SharedCluster.client }
         let pool =
             if let serving {
@@ -101,9 +101,11 @@ final class PoolModel: Sendable {
     }
 
     /// Occupies one place of the pool until the file `gate` exists.
-    @discardableResult func hold(_ pool: ActorPool, until gate: String = "open") async throws -> RemoteTask<
-        String
-    > {
+    @discardableResult func hold(_ pool: ActorPool<Any>, until gate: String = "open") async throws
+        -> RemoteTask<
+            String
+        >
+    {
         let before = numbers("holding").count
         let call = try await pool.call("hold", gate, as: String.self)
         try await eventually("the call runs") { numbers("holding").count > before }

@@ -51,7 +51,7 @@ import Testing
     }
 
     /// Returns the answers to a call, each of which has to begin with `number`.
-    private func call(_ pool: ActorPool, _ number: Int, way: Int) async throws -> [[Int]] {
+    private func call(_ pool: ActorPool<Any>, _ number: Int, way: Int) async throws -> [[Int]] {
         func bound(_ method: String, _ arguments: [PythonBinding.Argument]) async throws -> [[Int]] {
             try await PythonBinding(method, arguments).value([[Int]].self, at: .init(pool.anyActor), nil)
         }
@@ -76,7 +76,7 @@ import Testing
         return answers
     }
 
-    private func change(_ pool: ActorPool, way: Int, size: Int, _ client: Client) async throws {
+    private func change(_ pool: ActorPool<Any>, way: Int, size: Int, _ client: Client) async throws {
         switch way {
         case 0:
             let next = versions.newest.add(1, ordering: .sequentiallyConsistent).newValue

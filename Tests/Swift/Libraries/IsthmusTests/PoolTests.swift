@@ -93,7 +93,9 @@ import Testing
     }
 
     /// The outcomes of calls that all wait while the only actor is busy.
-    private func together(_ numbers: [Int], in pool: ActorPool) async throws -> [Result<Int, IsthmusError>] {
+    private func together(_ numbers: [Int], in pool: ActorPool<Any>) async throws -> [Result<
+        Int, IsthmusError
+    >] {
         let gate = UUID().uuidString
         try await model.hold(pool, until: gate)
         var calls: [RemoteTask<Int>] = []

@@ -31,7 +31,7 @@ import Testing
         try weights.write(toFile: model.folder + "/weights", atomically: true, encoding: .utf8)
     }
 
-    private func answers(_ pool: ActorPool) async throws -> [String] {
+    private func answers(_ pool: ActorPool<Any>) async throws -> [String] {
         var all: [String] = []
         for actor in pool.actors { all.append(try await actor.call("about").value) }
         return all

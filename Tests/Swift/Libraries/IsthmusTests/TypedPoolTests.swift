@@ -9,7 +9,7 @@ import Testing
 
 /// Generated methods of a pool, and its life as a part of a service.
 @Suite(.exclusive, .timeLimit(.minutes(3)), .needs(.cluster)) struct TypedPoolTests {
-    private typealias Pool = TypedPool<Depot.Classifier>
+    private typealias Pool = ActorPool<Depot.Classifier>
 
     private let v1 = Depot.Classifier.make(weights: "v1", size: 5)
     private let missing = Depot.Classifier.make(weights: "missing")
@@ -56,6 +56,50 @@ import Testing
         for try await letter in try await pool.spell(text: "tea") { letters.append(letter) }
         #expect(letters == ["t", "e", "a"])
         try await python.client.close()
+    }
+
+    @Test func `A method of a pool is a task, a job and a step`() async throws {
+        let python = try IsthmusService.depot()
+        let pool = python.pool(v1, size: 1)
+        #expect(pool.status.size == 0)
+        #expect(throws: IsthmusError.self) { try pool.checkHealth() }
+        try await python.started()
+        try pool.checkHealth()
+        let invoice = try await python.submit(Depot.invoice(order: 2))
+        #expect(try await python.submit(pool.classify(invoice: invoice)).value.text == "v1:5")
+        let job = try await python.enqueue(pool.cut(text: "green", suffix: "!", length: 3))
+        #expect(try await job.result().text == "gre!")
+        let failing = try await python.submit(pool.classify(invoice: .init(order: 0, total: 0)))
+        let error = await #expect(throws: IsthmusError.self) { try await failing.value }
+        #expect(error?.pythonException?.isInstance(of: "ZeroDivisionError") == true)
+
+        let steps = TaskCall<[String]>(.swift("poolSteps"))
+        #expect(try await python.enqueue(steps).result() == ["v1:2", "v1"])
+        try await pool.replace(with: Depot.Classifier.make(weights: "v2"))
+        #expect(try await python.enqueue(steps).result() == ["v2:2", "v2"])
+        try await python.client.close()
+    }
+
+    @Test func `The programs that share a pool follow its replacement, and no call fails`() async throws {
+        let python = try await IsthmusService.depot().started()
+        let (client, serving) = (try await python.client, ServingOptions(name: "labels"))
+        let first = try await client.pool(v1, size: 2, serving: serving)
+        let second = try await client.pool(v1, size: 2, serving: serving)
+        await #expect(throws: IsthmusError.self) { try await first.replace(with: missing) }
+        #expect(try await client.actors().count == 2)
+
+        let v2 = Depot.Classifier.make(weights: "v2")
+        async let replaced: Void = first.replace(with: v2)
+        try await eventually("the other program follows") { try await second.version() == "v2" }
+        try await replaced
+        #expect(try await client.actors().compactMap(\.name).sorted() == ["labels-0.1", "labels-1.1"])
+        #expect(try await client.pool(v2, size: 2, serving: serving).version() == "v2")
+        await #expect(throws: IsthmusError.self) { try await client.pool(v1, size: 2, serving: serving) }
+
+        try await second.replace(with: v1)
+        #expect(try await first.version() == "v1")
+        try await first.kill()
+        await client.close()
     }
 
     @Test func `Calls share a batch only if their other arguments are equal`() async throws {

@@ -8,7 +8,7 @@ struct Match: ResponseEncodable {
 
 /// The documents and their vectors, in the memory of the server.
 actor Index {
-    private let models: TypedPool<Embedding.Embedder>
+    private let models: ActorPool<Embedding.Embedder>
     private(set) var vectors: [String: [Double]] = [:]
 
     /// Two processes have the model. One that dies starts again, and no request fails.

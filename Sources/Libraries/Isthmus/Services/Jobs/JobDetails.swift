@@ -76,6 +76,11 @@ extension ClusterJob {
         try await update(to: .swift(function.name))
     }
 
+    /// The same for the function of a typed call. A job keeps its own arguments.
+    @discardableResult public func update<Result>(to call: TaskCall<Result>) async throws -> Bool {
+        try await update(to: call.function)
+    }
+
     private func changed(_ changes: JobChanges) throws -> Bool {
         guard let why = changes.skipped.keys.first else { return changes.changed > 0 }
         throw ServiceError(.invalid, "the job \(id) stays as it is: \(why)")

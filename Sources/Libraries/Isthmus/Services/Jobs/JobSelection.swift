@@ -119,6 +119,11 @@ public struct JobSelection: Sendable {
         try await update(to: .swift(function.name))
     }
 
+    /// The same for the function of a typed call. A job keeps its own arguments.
+    @discardableResult public func update<Result>(to call: TaskCall<Result>) async throws -> JobChanges {
+        try await update(to: call.function)
+    }
+
     /// Starts no further attempt of the function's jobs, also of later ones, until ``resume()``. Returns
     /// false if they were paused already. The selection must name a function, and nothing else.
     @discardableResult public func pause() async throws -> Bool { try await ofFunction("pause") }

@@ -27,7 +27,7 @@ _WELL_KNOWN: Final = spelling.words("""
     RestartReport ScheduleStatus ServiceConfirmation ServiceError ServingOptions Snooze Step StepStatus Steps
     StoreMemory StreamCall SwiftFailure SwiftFunction TaskArgument TaskCall TaskContext TaskFailure
     TaskFunction TaskHook TaskHooks TaskInitializer TaskInput TaskNode TaskOutcome TaskOutput TaskRegistry
-    TaskView TopicSubscription TypedPool
+    TaskView TopicSubscription PoolStatus
 """)
 
 

@@ -22,7 +22,7 @@ from isthmus_bridge.values.hints import batching, records
 from isthmus_bridge.values.hints.builders import COLLECTIONS
 from isthmus_bridge.values.hints.forms import FIXED, NONE, UNION, Hint
 
-#: The members of `TypedPool`. A Python method of the same name would hide one.
+#: The members of `ActorPool` that a Python method may not hide. `actorPool` has all others.
 _OF_POOLS: Final = spelling.words("actorPool ready replace resize")
 
 
@@ -115,12 +115,8 @@ class Work:
                 result = f"Isthmus.{'StreamCall' if is_stream else 'TaskCall'}<{kind}>"
                 ending = f"{'streamCall' if is_stream else 'call'}(in: {quoted(space.path)})"
                 body = call.expression(name, "", ending, effects="")
-                forms = [(call.parameters, marks)]
-                if not (call.is_loose or call.is_ordered) and _taking_tasks(call) != call.parameters:
-                    forms.append((_taking_tasks(call), [DISFAVOURED]))
-                for parameters, attributes in forms:
-                    head = call.head(f"static func {names[name]}", parameters, result, effects="")
-                    yield [*comment(method.about), *attributes, *block(head, body)]
+                for lines in _descriptions(call, f"static func {names[name]}", result, marks, body):
+                    yield [*comment(method.about), *lines]
 
     def _pool(self, registry: Registry, root: str, kind: type) -> list[list[str]]:
         title = registry.declared.get(Hint(kind)) or registry.classes[kind]
@@ -147,7 +143,7 @@ class Work:
         return [
             block(f"extension {root}.{title}", *_qualified(registry, root, makers)),
             block(
-                f"extension TypedPool where Instance == {root}.{title}", *_qualified(registry, root, methods)
+                f"extension ActorPool where Instance == {root}.{title}", *_qualified(registry, root, methods)
             ),
         ]
 
@@ -211,6 +207,22 @@ def _pool_methods(holder: Holder, method: Method, name: str, columns: list[str])
         body = call.expression(method.name, "" if result else "_ = ", ending)
         attributes = marks + ["@discardableResult"] * bool(result and not is_stream)
         yield [*comment(method.about), *attributes, *block(head, body)]
+        if not is_stream:
+            ending = f"call(in: self{', hasLists: true' * has_others})"
+            body = call.expression(method.name, "", ending, effects="")
+            # Where Swift could take either, the method runs at once.
+            yield from _descriptions(call, f"func {name}", f"Isthmus.TaskCall<{kind}>", [DISFAVOURED], body)
+
+
+def _descriptions(
+    call: Call, start: str, result: str, marks: list[str], body: list[str]
+) -> Iterator[list[str]]:
+    """The functions that describe a call without running it."""
+    forms = [(call.parameters, marks)]
+    if not (call.is_loose or call.is_ordered) and _taking_tasks(call) != call.parameters:
+        forms.append((_taking_tasks(call), [DISFAVOURED]))
+    for parameters, attributes in forms:
+        yield [*attributes, *block(call.head(start, parameters, result, effects=""), body)]
 
 
 def _children(space: Namespace, titles: dict[Namespace, str]) -> list[str]:
