@@ -37,22 +37,16 @@ public struct TaskFunction: Hashable, Sendable {
 
     /// A Python callable that workers can import, written as `module:qualified.name`: `math:hypot`,
     /// `builtins:sorted`, `pandas:DataFrame.from_dict`.
-    public static func python(_ path: String) -> TaskFunction { TaskFunction(form: .importPath(path)) }
-
-    /// A Python callable defined by source text, which is executed once in each executor. `name` is the
-    /// name that the text gives to the callable.
-    public static func python(source: String, name: String) -> TaskFunction {
-        TaskFunction(form: .source(text: source, name: name))
-    }
-
-    /// Like `python(_:)`. With `hints`, the arguments are built from the function's type hints, so that it
-    /// gets its dataclass or enum instead of a dictionary or a raw value.
-    public static func python(_ path: String, hints: Bool) -> TaskFunction {
+    ///
+    /// With `hints`, the arguments are built from the function's type hints, so that it gets its dataclass or
+    /// enum instead of a dictionary or a raw value.
+    public static func python(_ path: String, hints: Bool = false) -> TaskFunction {
         TaskFunction(form: .importPath(path), usesHints: hints)
     }
 
-    /// Like `python(source:name:)`, with `hints` as in `python(_:hints:)`.
-    public static func python(source: String, name: String, hints: Bool) -> TaskFunction {
+    /// A Python callable defined by source text, which is executed once in each executor. `name` is the
+    /// name that the text gives to the callable.
+    public static func python(source: String, name: String, hints: Bool = false) -> TaskFunction {
         TaskFunction(form: .source(text: source, name: name), usesHints: hints)
     }
 

@@ -61,7 +61,7 @@ public struct TaskOptions: Hashable, Sendable {
         timeout: Duration? = nil, deadline: Duration? = nil, grace: Duration? = nil, retries: Retries = 0,
         isIdempotent: Bool = true, priority: Int = 0, resources: Resources = Resources(),
         placement: Placement = Placement(), name: String? = nil, result: ResultCodec = .neutral,
-        mode: Mode = .process, replicas: Int? = nil
+        mode: Mode = .process, replicas: Int? = nil, concurrency: Int? = nil
     ) {
         self.timeout = timeout
         self.deadline = deadline
@@ -75,19 +75,6 @@ public struct TaskOptions: Hashable, Sendable {
         self.result = result
         self.mode = mode
         self.replicas = replicas
-    }
-
-    /// Makes options for tasks that share executors. Parameters that are omitted keep their defaults.
-    public init(
-        timeout: Duration? = nil, deadline: Duration? = nil, grace: Duration? = nil, retries: Retries = 0,
-        isIdempotent: Bool = true, priority: Int = 0, resources: Resources = Resources(),
-        placement: Placement = Placement(), name: String? = nil, result: ResultCodec = .neutral,
-        mode: Mode = .process, replicas: Int? = nil, concurrency: Int?
-    ) {
-        self.init(
-            timeout: timeout, deadline: deadline, grace: grace, retries: retries, isIdempotent: isIdempotent,
-            priority: priority, resources: resources, placement: placement, name: name, result: result,
-            mode: mode, replicas: replicas)
         self.concurrency = concurrency
     }
 

@@ -29,7 +29,7 @@ public struct ActorOptions: Hashable, Sendable {
     /// How long it may take for its last checkpoint before its executor is killed.
     public var grace: Duration?
     /// Whether a call whose arguments are unfinished tasks holds up the later calls of its client.
-    public var keepsOrder = true
+    public var keepsOrder: Bool
     /// See `ActorAbout.version`.
     var version: String?
     var pool: PoolMember?
@@ -38,7 +38,7 @@ public struct ActorOptions: Hashable, Sendable {
     public init(
         name: String? = nil, restarts: Int = 0, concurrency: Int = 1, outlivesClient: Bool = false,
         repeatsCalls: Bool = false, resources: TaskOptions.Resources = .init(),
-        placement: TaskOptions.Placement = .init(), grace: Duration? = nil
+        placement: TaskOptions.Placement = .init(), grace: Duration? = nil, keepsOrder: Bool = true
     ) {
         self.name = name
         self.restarts = restarts
@@ -48,17 +48,6 @@ public struct ActorOptions: Hashable, Sendable {
         self.resources = resources
         self.placement = placement
         self.grace = grace
-    }
-
-    /// Makes options that also say whether calls keep their order.
-    public init(
-        name: String? = nil, restarts: Int = 0, concurrency: Int = 1, outlivesClient: Bool = false,
-        repeatsCalls: Bool = false, resources: TaskOptions.Resources = .init(),
-        placement: TaskOptions.Placement = .init(), grace: Duration? = nil, keepsOrder: Bool
-    ) {
-        self.init(
-            name: name, restarts: restarts, concurrency: concurrency, outlivesClient: outlivesClient,
-            repeatsCalls: repeatsCalls, resources: resources, placement: placement, grace: grace)
         self.keepsOrder = keepsOrder
     }
 

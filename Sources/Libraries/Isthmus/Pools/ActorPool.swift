@@ -10,28 +10,16 @@ extension Client {
     ///   - keywords: as for `actor`.
     ///   - size: the number of actors.
     ///   - options: those of each actor. A name gets a suffix: `model-0`, `model-1`, and so on.
+    ///   - serving: lets the pool form batches, or limit the calls that wait. Its calls then become tasks
+    ///     only when an actor takes them. Until then, their `id` is empty and `flush` does not cover them.
+    ///     The same holds for a task that has one as an argument, until that call has ended. `submit` and the
+    ///     calls of such a pool return without waiting for it. Whatever else takes one as an argument waits,
+    ///     such as the call of an actor, which must keep its place in the order.
     /// - Throws: what `actor` throws. None of the actors is left then.
     nonisolated(nonsending) public func actorPool<each Argument: Encodable>(
         _ constructor: TaskFunction, _ arguments: repeat each Argument,
-        keywords: [String: any Encodable & Sendable] = [:], size: Int, options: ActorOptions = ActorOptions()
-    ) async throws -> ActorPool<Any> {
-        var encoder = CallEncoder(constructor)
-        for argument in repeat each arguments { try encoder.append(argument) }
-        let version = PoolVersion(constructor, try encoder.finish(keywords: keywords), settings.shipment.code)
-        return ActorPool(try await PoolMembership(self, version, size: size, options, serving: nil))
-    }
-
-    /// Creates a pool that forms batches, or limits the calls that wait. The other parameters are as for
-    /// a pool without `serving`.
-    ///
-    /// Its calls become tasks only when an actor takes them. Until then, their `id` is empty and `flush` does
-    /// not cover them. The same holds for a task that has one as an argument, until that call has ended.
-    /// `submit` and the calls of such a pool return without waiting for it. Whatever else takes one as an
-    /// argument waits, such as the call of an actor, which must keep its place in the order.
-    nonisolated(nonsending) public func actorPool<each Argument: Encodable>(
-        _ constructor: TaskFunction, _ arguments: repeat each Argument,
         keywords: [String: any Encodable & Sendable] = [:], size: Int, options: ActorOptions = ActorOptions(),
-        serving: ServingOptions
+        serving: ServingOptions? = nil
     ) async throws -> ActorPool<Any> {
         var encoder = CallEncoder(constructor)
         for argument in repeat each arguments { try encoder.append(argument) }

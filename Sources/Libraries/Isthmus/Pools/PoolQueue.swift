@@ -32,7 +32,6 @@ struct PoolQueue {
     init(_ settings: CallQueue.Settings) { core = CallQueue(settings) }
 
     var members: [Replica] { replicas.filter { $0.role == .member } }
-    var hasLivingMember: Bool { replicas.contains { $0.role == .member && $0.end == nil } }
     var waitingCount: Int { unsent.count }
     var isIdle: Bool { unsent.isEmpty && tasks.isEmpty }
     var isDirect: Bool { indirectCalls < Limits.indirectCallsMin }

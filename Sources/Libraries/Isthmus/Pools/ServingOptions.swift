@@ -35,33 +35,13 @@ public struct ServingOptions: Hashable, Sendable {
     /// Makes options. Parameters that are omitted keep their defaults.
     public init(
         batching: [String: Int] = [:], maximumWaiting: Int? = nil, batchWait: Duration = .zero,
-        splitsFailedBatches: Bool = true
+        splitsFailedBatches: Bool = true, timeout: Duration? = nil, name: String? = nil
     ) {
         self.batching = batching
         self.maximumWaiting = maximumWaiting
         self.batchWait = batchWait
         self.splitsFailedBatches = splitsFailedBatches
-    }
-
-    /// Makes options that also give calls a timeout.
-    public init(
-        batching: [String: Int] = [:], maximumWaiting: Int? = nil, batchWait: Duration = .zero,
-        splitsFailedBatches: Bool = true, timeout: Duration?
-    ) {
-        self.init(
-            batching: batching, maximumWaiting: maximumWaiting, batchWait: batchWait,
-            splitsFailedBatches: splitsFailedBatches)
         self.timeout = timeout
-    }
-
-    /// Makes options for a pool that programs share.
-    public init(
-        batching: [String: Int] = [:], maximumWaiting: Int? = nil, batchWait: Duration = .zero,
-        splitsFailedBatches: Bool = true, timeout: Duration? = nil, name: String
-    ) {
-        self.init(
-            batching: batching, maximumWaiting: maximumWaiting, batchWait: batchWait,
-            splitsFailedBatches: splitsFailedBatches, timeout: timeout)
         self.name = name
     }
 
