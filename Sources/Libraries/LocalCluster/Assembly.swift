@@ -68,13 +68,13 @@ package struct Assembly {
         }
         try worker.addParts(to: &workerConfiguration)
         configuration.expectedBackends = worker.backendNames
-        let process = try group(
-            configuration, in: directory, context, isEmbedded: isEmbedded, worker: workerConfiguration)
         let workerService =
             scaledMax != nil || worker.hasNoSlots
             ? nil
             : WorkerService(
                 configuration: workerConfiguration, context: context, logger: Logger(label: "worker"))
+        let process = try group(
+            configuration, in: directory, context, isEmbedded: isEmbedded, workerConfiguration, workerService)
         let backends = try worker.backends(
             scheduler: ClusterPlaces.schedulerAddress(in: directory), name: scheduler.clusterName, own: own)
         // A backend that gives up later must not take the cluster with it.
@@ -139,10 +139,12 @@ package struct Assembly {
 
     private func group(
         _ configuration: SchedulerConfiguration, in directory: String, _ context: Context,
-        isEmbedded: Bool = false, worker: WorkerConfiguration? = nil
+        isEmbedded: Bool = false, _ worker: WorkerConfiguration? = nil, _ workerService: WorkerService? = nil
     ) throws -> any SchedulerGroup {
         let metrics = MetricsRegistry()
         MetricsSystem.bootstrap(metrics)
+        // A program waits for the first executors, which take longer to start than the scheduler.
+        if isEmbedded { try workerService?.start() }
         let collector = UserMetricCollector(metrics, logger: Logger(label: "metrics"))
         var configuration = configuration
         configuration.services = {

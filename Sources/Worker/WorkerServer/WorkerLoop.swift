@@ -155,6 +155,7 @@ package final class WorkerLoop {
         }
         waiting.removeAll { $0.closeDeadline == .distantFuture }
         executors.flush(poller)
+        executors.endTemplates()
         for process in waiting {
             try executors.ends.watch(process.child.descriptors.end, token: Token.end(process))
             if process.isClosed { continue }

@@ -18,7 +18,8 @@ package final class WorkerService: Service {
     private let end = Milestone()
     private let join = Milestone()
     /// Nil until the loop runs.
-    private let sender = Mutex<(@Sendable (WorkerCommand) -> Void)?>(nil)
+    private let mailbox = Mutex<Mailbox<WorkerCommand>?>(nil)
+    private let thread = Mutex<OSThread?>(nil)
 
     /// - Parameters:
     ///   - context: the context of a scheduler in the same process (`inproc://`); otherwise nil.
@@ -28,47 +29,51 @@ package final class WorkerService: Service {
         self.logger = logger
     }
 
-    /// Runs the worker. Call it only once.
-    ///
-    /// - Throws: `WorkerError` if no executor can be started or the scheduler refuses this worker.
-    package func run() async throws {
-        let mailbox: Mailbox<WorkerCommand>
-        let thread: OSThread
+    /// Starts the loop ahead of `run`, so that executors start while the process sets up other services.
+    package func start() throws(WorkerError) {
+        guard mailbox.withLock({ $0 == nil }) else { return }
         do {
-            mailbox = try Mailbox(capacity: Self.commandsMax)
-            thread = try startThread(mailbox)
+            let made = try Mailbox<WorkerCommand>(capacity: Self.commandsMax)
+            try thread.withLock { $0 = try startThread(made) }
+            mailbox.withLock { $0 = made }
         } catch {
             let failure = WorkerError("The worker's loop cannot be started: \(error)")
             join.reach(.failure(failure))
             throw failure
         }
-        let logger = logger
-        let tell: @Sendable (WorkerCommand) -> Void = { command in
-            do {
-                try mailbox.post(command)
-            } catch MailboxError.closed {
-                // The worker is already leaving.
-            } catch {
-                logger.error("the worker's loop accepts no commands", metadata: ["why": "\(error)"])
-            }
-        }
-        sender.withLock { $0 = tell }
+    }
+
+    /// Runs the worker. Call it only once.
+    ///
+    /// - Throws: `WorkerError` if no executor can be started or the scheduler refuses this worker.
+    package func run() async throws {
+        try start()
         let result = await withTaskCancellationHandler {
             await withGracefulShutdownHandler {
                 await end.wait()
             } onGracefulShutdown: {
-                tell(.drain)
+                self.tell(.drain)
             }
         } onCancel: {
             tell(.stop)
         }
-        thread.join()
+        thread.withLock { $0.take() }?.join()
         try result.get()
     }
 
     /// Does what a cancellation of `run` does. Call it before a scheduler in the same process is cancelled:
     /// a worker that loses its session first kills the executors of actors, without their exit handlers.
-    package func stop() { sender.withLock { $0 }?(.stop) }
+    package func stop() { tell(.stop) }
+
+    private func tell(_ command: WorkerCommand) {
+        do {
+            try mailbox.withLock { $0 }?.post(command)
+        } catch MailboxError.closed {
+            // The worker is already leaving.
+        } catch {
+            logger.error("the worker's loop accepts no commands", metadata: ["why": "\(error)"])
+        }
+    }
 
     /// Far more than the windows of the parts allow, so that there is room for a drain and a stop.
     private static let commandsMax = 1 << 20

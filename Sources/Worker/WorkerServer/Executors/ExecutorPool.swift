@@ -378,12 +378,15 @@ final class ExecutorPool {
         }
     }
 
+    /// A template would go on with a fork that nobody needs any more.
+    func endTemplates() { templates = nil }
+
     /// Makes sure that no executor, and no process started by one, outlives the worker.
     func killAll() {
         for case let process? in processes { process.kill(because: "its worker ends") }
         for process in detached { process.kill(because: "its worker ends") }
         (processes, detached) = ([], [])
-        templates = nil
+        endTemplates()
         leftovers?.endAll()
     }
 
