@@ -67,13 +67,18 @@ package struct PythonExecutor {
     /// modules that tasks import. The folder in which the worker was started is removed from `sys.path`,
     /// where `python -c` has put it first; a file in it could hide a module of the standard library.
     /// `threading` is imported before all other modules, so that Python considers this thread the main
-    /// thread.
+    /// thread. The collector pauses until `prepare` has frozen the objects; see `order_young_objects` in the
+    /// bridge for why it runs once before.
     private func bootstrap(_ bridge: String) -> String {
         """
         import sys
         if sys.path[:1] == ['']: del sys.path[0]
         import threading
         def _start(folder):
+            import gc
+            collects = gc.isenabled()
+            gc.collect(1)
+            gc.disable()
             from importlib.util import module_from_spec, spec_from_file_location
             spec = spec_from_file_location(
                 'isthmus_bridge', folder + '/__init__.py', submodule_search_locations=[folder])
@@ -94,7 +99,7 @@ package struct PythonExecutor {
                 from isthmus_bridge.executors import main_loop as executor
             from isthmus_bridge.executors import start
             is_template = \(BuiltinModule.isConnected ? "False" : "True")
-            start.prepare(\(Self.literal(preload)), is_template=is_template)
+            start.prepare(\(Self.literal(preload)), is_template=is_template, collects=collects)
             return executor.main
         try:
             _start = _start(\(Self.literal(bridge)))

@@ -72,6 +72,20 @@ def test_a_preloaded_module_is_imported_once_until_it_is_edited(folder: Path) ->
             other.submit(seen).result(WAIT)
 
 
+@pytest.mark.parametrize("module", ["shop_log", "sitecustomize"])
+def test_files_in_cycles_of_the_template_are_written_when_an_executor_ends(folder: Path, module: str) -> None:
+    def write() -> None:
+        log = sys.modules[module].Log
+        log.early.write("early")
+        log.late = open(folder / "late", "w")  # noqa: SIM115 - the executor's end has to close it
+        log.late.write("late")
+
+    (folder / f"{module}.py").write_text(f"class Log:\n    early = open({str(folder / 'early')!r}, 'a')\n")
+    with Client(slots=1, preload=[module]) as client:
+        client.submit(write).result(WAIT)
+    assert [(folder / name).read_text() for name in ("early", "late")] == ["early", "late"]
+
+
 @pytest.mark.parametrize(
     ("source", "words"),
     [

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 
@@ -16,10 +17,11 @@ from isthmus_bridge.tasks import children
 __all__ = ["prepare", "report_ready"]
 
 
-def prepare(preload: str, *, is_template: bool) -> None:
+def prepare(preload: str, *, is_template: bool, collects: bool = True) -> None:
     """Install what tasks rely on. A Python that cannot run tasks tells the worker why, and exits.
 
-    In a template, this returns once in each executor that is forked.
+    In a template, this returns once in each executor that is forked. The bootstrap has paused the
+    garbage collector, and `collects` says whether it ran before.
     """
     path_order.arrange()
     own_client.lend()
@@ -28,6 +30,11 @@ def prepare(preload: str, *, is_template: bool) -> None:
     children.adapt()
     program_modules.install()
     output.flush_at_line_ends()
+    if is_template:
+        # Our own modules leave hardly any garbage, so no collection needs to visit their objects.
+        gc.freeze()
+    if collects:
+        gc.enable()
     _refuse(preloading.load(preload))
     if is_template:
         template.serve()

@@ -18,7 +18,7 @@ from typing import Final
 import _isthmus
 from isthmus_bridge.executors import preloading
 from isthmus_bridge.pickles import script_classes
-from isthmus_bridge.runtime import imports
+from isthmus_bridge.runtime import finalization, imports
 
 __all__ = ["serve"]
 
@@ -69,6 +69,7 @@ def _fork_on_request(stamps: dict[str, imports.Stamp | None]) -> tuple[str, list
     worker.setblocking(True)
     sys.stdout.flush()
     sys.stderr.flush()
+    finalization.order_young_objects()
     # The collector writes to each object that it visits, which would copy the template's pages.
     gc.freeze()
     worker.send(bytes(4))

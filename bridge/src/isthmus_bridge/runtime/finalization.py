@@ -84,8 +84,6 @@ def announce(words: str) -> None:
     # The worker answers by stopping what it takes to be running, which must not interrupt the end.
     signal.signal(_isthmus.STOP_SIGNAL, lambda *_: None)
     _isthmus.failed(words)
-    # The template's frozen objects may be in cycles that hold a task's open files.
-    gc.unfreeze()
     client_features.executor_ends.set()
     for release in when_announced:
         release()
@@ -116,6 +114,8 @@ def exit_here(words: str) -> NoReturn:
         atexit._run_exitfuncs()
         os._exit(0)
     announce(words)
+    # The list below keeps the module that would do this.
+    gc.unfreeze()
     import ctypes
 
     # The frames keep globals alive. Python wipes those only of modules that are alive too, the newest first.
@@ -134,6 +134,15 @@ def order_young_objects() -> None:
     gc.collect(1)
 
 
+class _Thaw:
+    """Gives the frozen objects back to the collector, since their cycles may hold a task's open files.
+
+    Python drops this after its first collection at exit, which would visit all of them and free none.
+    """
+
+    __del__ = staticmethod(gc.unfreeze)
+
+
 def _hand_over() -> None:
     """Move the objects to a module that nothing refers to.
 
@@ -141,6 +150,7 @@ def _hand_over() -> None:
     """
     holder = sys.modules[f"{__name__}.objects"] = ModuleType("objects")
     vars(holder)["values"] = [list(table.values()) for table in tables]
+    vars(holder)["thaw"] = _Thaw()
     for table in tables:
         table.clear()
 
