@@ -5,11 +5,11 @@ Changes made by tasks in the meantime do not matter.
 
 from __future__ import annotations
 
-import hashlib
 import io
 import pickle
 import types
 import weakref
+from _blake2 import blake2b
 from typing import Any
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
@@ -136,7 +136,7 @@ def _digest(marker: type[_Marker], value: Any) -> object | None:
     if type(value) in per_process.KINDS:
         # Each pickle contains a new one. The first is kept.
         return type(value)
-    digest = hashlib.blake2b(digest_size=16)
+    digest = blake2b(digest_size=16)
 
     def take(buffer: pickle.PickleBuffer) -> bool:
         try:
