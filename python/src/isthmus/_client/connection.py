@@ -32,7 +32,6 @@ from .._tasks.shipping.stale import StaleWatch
 from .._tasks.submitter import Submitter, makes_cached_calls
 from .._tasks.task import TaskFunction, TaskMethod
 from .._tasks.ties.functions import ORDINARY, find, resolved
-from .._tasks.ties.values import Tie
 from .._transport.addresses import check_address, is_own_cluster, needs_keys, search_at
 from .._values.outcomes import surveyors
 from ..future import Future
@@ -220,6 +219,8 @@ class Connection:
         shipment.begin(engine)
         engine.ledger.ships_code = shipment.has_code
         if given.initializer is not None:
+            from .._tasks.ties.values import Tie
+
             engine.link.has_initializer = True
             with Tie(engine, TaskOptions(), "an initializer runs everywhere").pickling(warns=False):
                 set_up(submitter, given.initializer, given.initargs, is_inherited=given.inherits)

@@ -10,17 +10,19 @@ import itertools
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from .._base import limits
 from .._base.interrupts import TasksByCell
 from .._base.locks import plain_lock, reentrant_lock
 from .._protocol import wire
-from .._protocol.direct import DirectAnswers, Unanswered
 from .._protocol.flow import Uploads
 from .._values.pickling.kept import KeptCalls
 from ..errors import ClusterError
 from .task_table import Callbacks, TaskTable, outcome_lock
+
+if TYPE_CHECKING:
+    from .._protocol.direct import DirectAnswers, Unanswered
 
 #: A record of a frame: the frame, the position of the record in it, and its attachments.
 Received: TypeAlias = tuple[bytes, wire.Record, Sequence[wire.Bytes]]

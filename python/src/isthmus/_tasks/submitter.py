@@ -45,7 +45,6 @@ from .definitions import Definitions, named
 from .held_calls import EncodedCall, HeldCalls, HeldFuture
 from .swift_calls import submit_swift
 from .task import TaskFunction
-from .ties.values import submit_tied
 
 if TYPE_CHECKING:
     from isthmus_bridge.runtime.moved_folder import Move
@@ -222,6 +221,8 @@ class Submitter:
         raise_if_from_handler(error)
         # After a stale number, another thread has found that the function changed, so the call contains it.
         if isinstance(error, (StaleNumber, HandleError)):
+            from .ties.values import submit_tied
+
             return submit_tied(self, (function, args, kwargs), options)
         if isinstance(error, LimitExceeded):
             most = too_large_part(self.engine, function, args, kwargs) if error.size else ""

@@ -26,7 +26,6 @@ from ...errors import ClusterError, ForkedClientError
 from ...future import Future
 from ..future_owner import Awaited, run_callbacks
 from ..ledger import Ledger
-from ..link import authkey
 from ..link.link import Link
 from ..link.outage import Outage, Timeout
 from ..task_table import Callbacks
@@ -260,6 +259,8 @@ class Engine:
 
     def share_authkey(self) -> None:
         """Let executors use proxies of this process's `multiprocessing` managers."""
+        from ..link import authkey
+
         authkey.share(self.outbox, self.is_local)
 
     def _run(self) -> None:

@@ -18,7 +18,6 @@ from isthmus_bridge.pickles.by_value import digest_of
 from isthmus_bridge.pickles.captured import Watch
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.pickles.script_classes import is_of_script
-from isthmus_bridge.runtime.moved_folder import loaded_before
 
 from ..._protocol import wire
 from .packing import PickleOwner, pack
@@ -91,6 +90,8 @@ class ChangedClasses:
             # One of them has got something that cannot be sent since. The task need not use that class.
             self._changed = WeakSet(kind for kind in self._changed if digest_of(kind) is not None)
             packed = pack(client, list(self._changed), None)
+        from isthmus_bridge.runtime.moved_folder import loaded_before
+
         classes = Later(pickle.loads, packed.data)
         return wire.Payload(wire.PICKLE, loaded_before(classes, arguments.data), arguments.buffers)
 
