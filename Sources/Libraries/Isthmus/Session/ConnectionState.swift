@@ -118,7 +118,7 @@ package enum ConnectionState: Hashable, Sendable {
         isReachable: Bool, patience: Interval?, now: Instant
     ) -> Change? {
         guard isOpen || isReturning || isRenewing else { return nil }
-        guard let present = outage else {
+        guard var present = outage else {
             if isReachable { return nil }
             outage = Outage(since: now, givesUpAt: patience.map { now + $0 } ?? .distantFuture)
             return .outageBegan
@@ -128,14 +128,16 @@ package enum ConnectionState: Hashable, Sendable {
             return .outageEnded(wasLogged: present.isLogged)
         }
         guard !present.isLogged, now >= present.since + Limits.outageWarningDelay else { return nil }
-        outage?.isLogged = true
+        present.isLogged = true
+        outage = present
         return .outageLasts
     }
 
     /// This process was stopped for so long. The scheduler may have been reachable all the time, so the time
     /// does not count towards the reconnect timeout.
     package mutating func excuse(pause: Interval) {
-        guard let time = outage?.givesUpAt, time != .distantFuture else { return }
-        outage?.givesUpAt = time + pause
+        guard var present = outage, present.givesUpAt != .distantFuture else { return }
+        present.givesUpAt = present.givesUpAt + pause
+        outage = present
     }
 }
