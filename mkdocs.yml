@@ -120,6 +120,7 @@ nav:
       - graphs/analytics.md
       - graphs/pictures.md
   - Deployment:
+      - deploy/checklist.md
       - deploy/cluster.md
       - deploy/security.md
       - deploy/durable-state.md
@@ -127,6 +128,7 @@ nav:
       - deploy/scaling.md
   - Concepts:
       - concepts/overview.md
+      - concepts/choosing.md
       - concepts/failures.md
   - API reference:
       - api/index.md
