@@ -25,7 +25,11 @@ CASES = {
     ("ml", "joblib, `GridSearchCV`, 18 fits", "loky"): "a grid search: the fits take the time",
     ("cache", "`put`, two replicas", "Redis"): "a replicated write to the cache: both wait for the replica",
     ("tasks", "start to first result", _POOL): "start to first result: a scheduler and a worker start too",
-    ("transfers", "a 1 GB array as an argument", "Ray"): "an argument of 1 GB: one copy, into used pages",
+    (
+        "transfers",
+        "a 1 GB array as an argument",
+        "Ray",
+    ): "an argument of 1 GB: the array is copied once, into reused memory",
     ("steps", "a step", "DBOS on PostgreSQL"): "a step of a job: both write to the disk once",
     ("transfers", "shuffle of 2 GB over 4 workers, TCP", "Dask"): "a shuffle over TCP: only Isthmus encrypts",
     ("swift_calls", "one call at a time", "FastAPI, bare socket"): (

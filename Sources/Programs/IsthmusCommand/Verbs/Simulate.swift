@@ -6,7 +6,7 @@ internal import Posix
 /// build nor loads its code.
 struct Simulate: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Run the real cores under simulated faults, from a seed.",
+        abstract: "Test the scheduler against reproducible simulated failures.",
         discussion: "`isthmus simulate --help` lists the options.")
 
     @Argument(parsing: .captureForPassthrough, help: "Passed on to isthmus-simulator.")

@@ -25,8 +25,8 @@ def joblib(
     The first exception is raised with its remote traceback, and cancels the other tasks of that `Parallel`.
     Ctrl-C, a `timeout`, or dropping the generator from `return_as="generator"` also cancels them.
 
-    A large array arrives as a writable `np.ndarray`, whatever `max_nbytes`, `mmap_mode` and `temp_folder`
-    say. An `initializer` runs in each executor before the first calls, and the client's later tasks see its
+    An array of more than `max_nbytes` arrives read-only, as with loky, and `temp_folder` is ignored. An
+    `initializer` runs in each executor before the first calls, and the client's later tasks see its
     effects. `inner_max_num_threads` needs `threadpoolctl` for libraries that are already loaded.
 
     Args:
