@@ -4,6 +4,7 @@ import pickle
 import subprocess
 import sys
 from typing import NamedTuple
+from urllib.parse import urlparse
 
 import numpy as np
 import pandas as pd
@@ -70,6 +71,13 @@ def test_a_message_whose_neutral_form_explodes_is_only_pickled():
         value = (value, value)
     pickled = pickle.dumps(value)
     assert with_neutral_form(value, pickled) == pickled
+
+
+def test_a_message_of_many_small_records_has_their_origins():
+    records = [urlparse(f"https://example.org/{number}") for number in range(1_500)]
+    pickled = pickle.dumps(records)
+    assert len(pickled) < 64 << 10
+    assert with_neutral_form(records, pickled).count(b"origin") == len(records)
 
 
 def test_labels_can_be_left_out():

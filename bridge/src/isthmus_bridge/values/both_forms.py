@@ -30,6 +30,8 @@ Ranges: TypeAlias = list[tuple[int, int]]
 _HEADER: Final = struct.Struct("<3sB?BxxQQ40x")
 _MARKER, _VERSION = b"\xc7\x3d\x07", 1
 _ALIGNMENT: Final = 64
+#: A pickle has each object and class once, while the neutral form repeats them, and has each record's origin.
+_FORM_BYTES_MAX: Final = 16 * BOTH_FORMS_BYTES_MAX
 
 
 def with_neutral_form(value: Any, pickled: bytes) -> bytes:
@@ -37,12 +39,11 @@ def with_neutral_form(value: Any, pickled: bytes) -> bytes:
     if len(pickled) > BOTH_FORMS_BYTES_MAX:
         return pickled
     try:
-        # A pickle has each object once, so the neutral form may be far larger.
-        form = neutral.pack(value, bytes_max=4 * BOTH_FORMS_BYTES_MAX, origins=True)
+        form = neutral.pack(value, bytes_max=_FORM_BYTES_MAX, origins=True)
     except Exception:
         # Python's readers do not need it, and Swift's report that it is missing.
         return pickled
-    if len(form) > 4 * BOTH_FORMS_BYTES_MAX:
+    if len(form) > _FORM_BYTES_MAX:
         return pickled
     return b"".join((pickle.BINBYTES, struct.pack("<I", len(form)), form, pickle.POP, pickled))
 
