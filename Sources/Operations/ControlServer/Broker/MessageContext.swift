@@ -1,4 +1,3 @@
-internal import FoundationEssentials
 internal import TaskModel
 internal import Wire
 
@@ -14,7 +13,8 @@ extension EncodedValue {
     /// A message without the pickles that Swift keeps beside the fields of Python's records
     /// (docs/internals/values.md).
     var withoutOrigins: EncodedValue {
-        guard codec == .neutral, Data(bytes).range(of: Data("isthmus.labelled".utf8)) != nil,
+        // Only `viewing` accepts origins. Any other message is passed on byte for byte.
+        guard codec == .neutral, (try? NeutralValue(decoding: bytes)) == nil,
             let plain = try? NeutralValue(viewing: .array(bytes)).fieldsOfRecords.encoded()
         else { return self }
         return EncodedValue(.neutral, plain)
