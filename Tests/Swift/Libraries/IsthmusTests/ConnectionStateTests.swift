@@ -1,8 +1,9 @@
 import Isthmus
 import TaskModel
+import TestTraits
 import Testing
 
-@Suite struct ConnectionStateTests {
+@Suite(.clockless) struct ConnectionStateTests {
     private let start = Instant.origin
 
     private func refuse(_ state: inout ConnectionState, isDurable: Bool) -> ConnectionState.Refusal {
