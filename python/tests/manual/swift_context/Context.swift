@@ -40,7 +40,7 @@ enum ClientContext {
 /// For the examples with a `router` and the guide to servers, in which `python` is the service instead of an
 /// interpreter.
 enum ServerContext {
-    static var classifier: TypedPool<Shop.Classifier> { fatalError() }
+    static var classifier: ActorPool<Shop.Classifier> { fatalError() }
     static var python: IsthmusService { fatalError() }
     static var router: Router<BasicRequestContext> { fatalError() }
 }
