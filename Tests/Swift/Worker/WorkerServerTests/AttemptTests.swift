@@ -56,8 +56,11 @@ import WorkerServer
         harness.assign(2, "b", function: 1)
         harness.assign(3, "seen", function: 1)
         #expect(try await harness.outcome(of: 3).text == "function 1,function 2,setup")
-        harness.forget()
+        // A session with an equal initializer keeps the executor.
         let other = SessionID(0xc2)
+        harness.define(2, session: other)
+        harness.setup(function: 2, session: other)
+        harness.forget()
         harness.define(1, session: other)
         harness.assign(4, "x", session: other, function: 1)
         _ = try await harness.outcome(of: 4)
