@@ -36,6 +36,12 @@ final class Round: Sendable {
         let configuration = Client.Configuration.embedded(slots: 2) {
             $0.cluster.swiftExecutable = Client.thisExecutable
             $0.renewSession = restartsCluster
+            // A step that is cut short leaves a delayed job, or a job whose pool has ended with its client.
+            // The cluster would rightly wait for these, and then report them as lost.
+            if !Set(kinds).isDisjoint(with: [.pythonCall, .swiftCall, .poolMethod]) {
+                $0.cluster.state = ":memory:"
+                $0.cluster.shutdownGrace = .zero
+            }
         }
         switch ending {
         case .endOfBlock: try await withClient(configuration) { await call($0) }
