@@ -3,7 +3,7 @@ import TaskModel
 import TestTraits
 import Testing
 
-@Suite(.clockless) struct ConnectionStateTests {
+@Suite(.exclusive) struct ConnectionStateTests {
     private let start = Instant.origin
 
     private func refuse(_ state: inout ConnectionState, isDurable: Bool) -> ConnectionState.Refusal {
