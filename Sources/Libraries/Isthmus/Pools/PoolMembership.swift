@@ -232,6 +232,7 @@ final class PoolMembership: Sendable {
 
     private func followOtherPrograms() {
         let session = client.sessionNumber
+        // Sleeping and entering throw only on cancellation, and nothing cancels this Swift task.
         Task.detached { [weak self] in
             while (try? await Task.sleep(for: Limits.poolFollowInterval)) != nil {
                 guard let self, !stage.withLock({ $0.isOver }), !dispatcher.session.isOver,
@@ -277,6 +278,8 @@ final class PoolMembership: Sendable {
     /// The program that has replaced an actor ends it, once the calls of jobs and other programs have left.
     private func release(_ replica: Replica) async {
         let endsIt = plan.version.foreignDigest == nil
+        // This runs in a detached Swift task, so no sleep is cancelled. If the status cannot be read, the
+        // wait ends, and a call that the actor still has fails with an error.
         if endsIt, dispatcher.serving != nil, dispatcher.state.withLock({ _ in replica.isReady }) {
             if isShared { try? await Task.sleep(for: Limits.poolFollowInterval * 2) }
             while let status = try? await replica.actor.status(), status.isRunning,
