@@ -155,6 +155,20 @@ def test_many_submits_let_the_event_loop_run(stand_ins: StandIns, how: str) -> N
     assert sorted(pauses)[-3] < sum(pauses) / 3
 
 
+def test_gathered_submits_are_not_all_woken_in_each_turn(stand_ins: StandIns, monkeypatch) -> None:
+    count, sleeps, sleep = 2_000, [], asyncio.sleep
+    monkeypatch.setattr(asyncio, "sleep", lambda seconds: sleeps.append(seconds) or sleep(seconds))
+
+    async def run(client):
+        return await asyncio.gather(*[client.submit_async(abs, -n) for n in range(count)])
+
+    with Client(stand_ins.start()) as client:
+        # The second event loop of a thread waits in the same way.
+        for _ in range(2):
+            assert [future.result(WAIT) for future in asyncio.run(run(client))] == list(range(count))
+    assert 0 < len(sleeps) <= 2 * count
+
+
 async def _await(future: Any) -> Any:
     return await future
 

@@ -78,6 +78,9 @@ GATHER_SECONDS: Final = 100e-6
 #: How long `submit_async` may block its event loop before other coroutines run.
 LOOP_SECONDS: Final = 5e-3
 
+#: How many of the calls of `submit_async` that have waited go on in one turn of the event loop.
+LOOP_SUBMITS_MAX: Final = 32
+
 #: If at least this many tasks were submitted since its last turn, the background thread pauses for a moment.
 BURST_TASKS: Final = 32
 BURST_SECONDS: Final = 1e-3

@@ -23,6 +23,8 @@ from .methods import actors as _actors
 from .methods import gangs
 
 if TYPE_CHECKING:
+    import asyncio
+
     from typing_extensions import Unpack
 
     from .._services.streams.stream import Stream
@@ -41,21 +43,22 @@ class _Turn(threading.local):
     """Measures how long submits have blocked this thread's event loop."""
 
     since = 0.0
-    is_ending = False
-
-    def begin(self) -> None:
-        """The event loop has run other coroutines."""
-        self.since, self.is_ending = time.monotonic(), False
+    _loop: asyncio.AbstractEventLoop | None = None
+    _places: asyncio.Semaphore
 
     async def pause(self) -> None:
         """If the event loop was blocked for too long, let other coroutines run first."""
-        while time.monotonic() - self.since > limits.LOOP_SECONDS:
-            import asyncio
+        if time.monotonic() - self.since <= limits.LOOP_SECONDS:
+            return
+        import asyncio
 
-            if not self.is_ending:
-                self.is_ending = True
-                asyncio.get_running_loop().call_soon(self.begin)
+        if self._loop is not asyncio.get_running_loop():
+            self._loop = asyncio.get_running_loop()
+            self._places = asyncio.Semaphore(limits.LOOP_SUBMITS_MAX)
+        # If all that wait were woken in each turn, `asyncio.gather` would take quadratic time.
+        async with self._places:
             await asyncio.sleep(0)
+        self.since = time.monotonic()
 
 
 _turn = _Turn()
