@@ -52,8 +52,10 @@ for list in .build/{,quick/}*-linux-*/*/*.build/sources; do
     rm -rf "$module.build" "${module%/*}/Modules/${module##*/}".*
 done
 if [ -n "$is_clean" ]; then
-    git clean --quiet -ffdx --exclude /.build
+    # mypy checks each entry of its cache against the content of the source.
+    git clean --quiet -ffdx --exclude /.build --exclude /.mypy_cache
     kept='.*-linux-.*|build.db.*|checkouts|debug|plugins|quick(-package)?|release|repositories|standard.h.*'
+    kept+='|mypy-.*'
     find .build -mindepth 1 -maxdepth 1 -regextype posix-extended ! -regex ".build/($kept|workspace-.*)" \
         -exec rm -rf {} +
     rm -f .build/quick-package/Package.resolved

@@ -114,6 +114,16 @@ def test_a_plain_run_says_that_it_leaves_out_the_long_tests(checkout, options):
     assert "not in Tests/quick.txt" not in output
 
 
+def test_single_cases_can_be_long(checkout):
+    (checkout / "Tests/test_other.py").write_text(
+        "import pytest\n"
+        "@pytest.mark.long_cases('ray-')\n"
+        "@pytest.mark.parametrize('case', ['ray-script', 'dask-script'])\n"
+        "def test_other(case): pass\n"
+    )
+    assert collected(checkout, "--suite=full", "-m", "long") == ["long", "other[ray-script]"]
+
+
 def test_long_tests_run_only_if_they_are_asked_for(checkout):
     others = ["conda", "other", "plain", "redis", "size[1]", "size[2]", "unmarked"]
     assert collected(checkout) == collected(checkout, "Tests") == others

@@ -92,6 +92,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers", "full: needs the whole build, further packages or speed, so `make test` leaves it out"
     )
+    config.addinivalue_line("markers", "long_cases(*ids): the cases whose ids begin like these are `long`")
     config.stash[_FILES] = listed_files(config.rootpath)
     if config.option.suite == "quick":
         needs.WITHHELD.update(needs.NEEDS.keys() - QUICK_NEEDS)
@@ -110,6 +111,13 @@ def pytest_pycollect_makemodule(module_path: Path, parent: pytest.Collector) -> 
         if any(path in module_path.resolve().parents for path, _ in _arguments(config)):
             needs.leave_out(config, _BEYOND_QUICK)
     return Unlisted.from_parent(parent, path=module_path)
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """The cases that a fixture makes, such as the engines, cannot be marked with `pytest.param`."""
+    for marker in item.iter_markers("long_cases"):
+        if item.name.partition("[")[2].startswith(marker.args):
+            item.add_marker("long")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

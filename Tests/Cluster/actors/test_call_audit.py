@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 # A busy machine needs further rounds to reach all paths, and each takes longer.
 @pytest.mark.timeout(1200)
+@pytest.mark.long
 def test_calls_on_all_paths_keep_their_promises() -> None:
     command = [sys.executable, "-m", "benchmarks.soak.calls", "--seed", "1", "--seconds", "0"]
     environment = os.environ | {"ISTHMUS_BINARY": str(BINARY)}

@@ -256,6 +256,7 @@ def test_swift_reads_streams(client, tmp_path):
 
 
 @pytest.mark.parametrize("mode", ["asyncio", "thread"])
+@pytest.mark.long_cases("thread")
 def test_many_streams_share_an_executor(client, mode, tmp_path):
     view = client.options(mode=mode, concurrency=20)
     functions = [tasks.with_process] * 10 + [tasks.numbers, tasks.async_numbers] * 2

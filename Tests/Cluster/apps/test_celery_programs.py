@@ -195,6 +195,7 @@ def test_two_apps_with_the_same_names_stay_apart(cluster, project):
     assert project.run(program).splitlines()[0] == "red blue"
 
 
+@pytest.mark.long
 def test_celery_beat_works_unless_the_cluster_does_its_work(cluster, project):
     cluster.scheduler()
     cluster.worker()
@@ -207,6 +208,7 @@ def test_celery_beat_works_unless_the_cluster_does_its_work(cluster, project):
     assert "the cluster runs this beat schedule" in output
 
 
+@pytest.mark.long
 def test_django_over_tcp(cluster, project):
     keys, address = cluster.make_keys(), f"tcp://127.0.0.1:{free_port()}"
     cluster.environment |= {"ADDRESS": address}

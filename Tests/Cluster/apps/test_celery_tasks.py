@@ -119,6 +119,7 @@ def test_countdown_expiry_and_rate(bakery, monkeypatch):
 
 
 @pytest.mark.full
+@pytest.mark.long
 def test_inspection_needs_neither_a_slot_nor_the_gil(bakery, client):
     control, node = bakery.app.control, f"isthmus@{socket.gethostname()}"
     inspect = control.inspect(timeout=3)

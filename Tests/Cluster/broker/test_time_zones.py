@@ -37,6 +37,7 @@ def compare(client: isthmus.Client, name: str, zone: dt.tzinfo) -> None:
         )
 
 
+@pytest.mark.long
 def test_all_zones_agree_with_python(cluster: Cluster) -> None:
     cluster.scheduler()
     client = cluster.client()

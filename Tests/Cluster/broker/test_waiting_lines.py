@@ -91,6 +91,7 @@ def test_a_line_that_stands_still_grows_and_its_tasks_can_be_cancelled(client):
 
 
 @pytest.mark.parametrize(("slots", "callers"), [(2, 1), (2, 8), (6, 1)])
+@pytest.mark.long_cases("2-8", "6-1")
 def test_equal_cached_calls_do_not_reach_the_limit_of_waiting_tasks(cluster, slots, callers):
     cluster.scheduler()
     cluster.worker("--waiting-max", "2", slots=slots)
@@ -112,6 +113,7 @@ def test_equal_cached_calls_do_not_reach_the_limit_of_waiting_tasks(cluster, slo
 
 
 @pytest.mark.parametrize("options", [{}, {"mode": "thread", "concurrency": 2}], ids=["alone", "in threads"])
+@pytest.mark.long_cases("alone")
 def test_jobs_wait_to_start_while_a_worker_holds_enough_that_wait_for_steps(cluster, options):
     cluster.scheduler()
     cluster.worker("--waiting-max", "2", slots=4)

@@ -51,6 +51,7 @@ def simulated(level, replicas, seed, *without):
 
 
 @pytest.mark.parametrize("level", LEVELS)
+@pytest.mark.long_cases("sequential", "weak")
 def test_simulated_histories_keep_the_promise(level):
     for seed in range(SEEDS):
         # 0 replicas are all workers.

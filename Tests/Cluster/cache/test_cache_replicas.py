@@ -25,6 +25,7 @@ import isthmus
 
 
 @pytest.mark.parametrize("way", ["one machine", "tcp", "relayed"])
+@pytest.mark.long_cases("relayed", "one")
 def test_entries_survive_each_change_of_the_workers(cluster, way):
     network = Network.start(cluster, shares=way == "one machine")
     options = ("--transfer-listen", "none") if way == "relayed" else ()
@@ -158,6 +159,7 @@ def test_a_worker_borrows_the_room_that_others_leave_and_gives_it_back(cluster, 
     ("other_bytes", "level", "replicas"),
     [(5_000, "strong", 1), (400_000, "strong", 1), (1_500_000, "strong", 1), (400_000, "eventual", 2)],
 )
+@pytest.mark.long_cases("5000-", "1500000-", "400000-eventual")
 def test_a_large_value_in_use_outlasts_the_older_values_of_other_workers(
     cluster, other_bytes, level, replicas
 ):

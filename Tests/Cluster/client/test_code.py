@@ -222,6 +222,7 @@ def test_a_late_executor_refuses_a_file_that_the_program_has_not_reloaded(standi
         assert client.submit(module.version).result(30) == "newer"
 
 
+@pytest.mark.long
 def test_restarts_spare_running_tasks_and_do_not_repeat(standing, tmp_path):
     def waits():
         (tmp_path / "began").touch(exist_ok=False)

@@ -108,6 +108,7 @@ print(pending.result(), sorted(future.result() for future in client.attach("jobs
 
 
 @pytest.mark.parametrize("scheme", ["ipc", "tcp"])
+@pytest.mark.long_cases("tcp")
 def test_children_get_sessions_of_their_own(cluster: Cluster, tmp_path: Path, scheme: str) -> None:
     keys, listening = cluster.make_keys(), f"tcp://127.0.0.1:{free_port()}"
     cluster.scheduler("--listen", listening, "--keys", str(keys))

@@ -9,6 +9,7 @@ from kit.function_table import check_table, write_table
 @pytest.mark.parametrize(
     "place", ["script", *(pytest.param(place, marks=pytest.mark.full) for place in ("module", "notebook"))]
 )
+@pytest.mark.long_cases("notebook")
 def test_each_verb_gives_what_the_plain_call_gives(cluster, tmp_path, place):
     write_table(tmp_path)
     if place == "module":

@@ -186,6 +186,7 @@ def dynamic(*needs):
 
 
 @pytest.mark.parametrize("bound", ["[x]>2,<4", "==3.*", "!=3.1", "<3;python_version>'3.1'"])
+@pytest.mark.long_cases("==", "!=", "<3")
 def test_an_unknown_version_does_not_choose_packages(machines, tmp_path, bound):
     wheel(tmp_path, "addon", "2", f"shop{bound}", origin="file")
     install = functools.partial(machines.install, UV_FIND_LINKS=str(tmp_path))

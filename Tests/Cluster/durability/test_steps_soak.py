@@ -26,6 +26,7 @@ END = "ended 1 y lost"
     [("embedded", steps.VICTIMS), ("standalone", steps.VICTIMS), ("standalone", ["scheduler"])],
     ids=["embedded", "standalone", "only the scheduler"],
 )
+@pytest.mark.long_cases("standalone")
 def test_jobs_with_steps_survive_kills(shape, victims):
     command = [sys.executable, "-m", "benchmarks.soak.steps", "--seed", "1", "--kills", "8"]
     command += ["--shapes", shape, "--victims", *victims, "--swift", str(RELEASE / "TestFunctions")]

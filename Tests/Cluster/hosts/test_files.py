@@ -51,6 +51,7 @@ def on_laptop(machines, program, *arguments):
     return machines["laptop"].call(program, *arguments, env={"ISTHMUS_KERNELS": "/tmp/none.so"})
 
 
+@pytest.mark.long
 def test_graphs_and_pictures_read_one_version(machines):
     def program(folders):
         from isthmus import graph, viz

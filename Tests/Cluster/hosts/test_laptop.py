@@ -127,6 +127,7 @@ def reader(laptop):
 
 
 @pytest.mark.parametrize("page", GUIDES, ids=lambda page: page.stem)
+@pytest.mark.long_cases("machine-learning", "dask")
 def test_the_examples_of_a_guide(reader, page):
     text, start = page.read_text(), len(reader.log)
     reader.nsenter.stdin.write(f"{(page.stem, text)!r}\n".encode())

@@ -35,6 +35,7 @@ def run_alone(program, folder, settings):
 
 
 @pytest.mark.needs("namespaces", "iproute2")
+@pytest.mark.long
 def test_graphs_pictures_results_and_pipelines_in_a_bucket(tmp_path):
     run_alone("url_program.py", tmp_path, SETTINGS)
 

@@ -88,6 +88,7 @@ def test_shared_and_copied_parts_keep_their_order(cluster: Cluster) -> None:
         assert future.result(60) == [COUNT - 2, COUNT / 2 - 1, number, 0, 1, 2, 3, 4]
 
 
+@pytest.mark.long
 def test_nothing_grows_and_everything_is_freed(cluster: Cluster) -> None:
     cluster.scheduler()
     worker = cluster.worker()

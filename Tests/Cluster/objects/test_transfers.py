@@ -28,6 +28,7 @@ def test_a_value_is_fetched_once_and_directly(cluster: Cluster) -> None:
     wait_until_empty(client)
 
 
+@pytest.mark.long
 def test_new_holders_serve_a_broadcast(cluster: Cluster) -> None:
     names = [f"user{number}" for number in range(6)]
     Network.start(cluster).workers("maker", *names)

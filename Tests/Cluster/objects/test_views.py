@@ -74,6 +74,7 @@ def test_a_python_without_memfd_create_shares_arguments(
 
 
 @pytest.mark.needs("torch")
+@pytest.mark.long
 def test_tensors_are_writable_views() -> None:
     folder = Path(sys.prefix, "torch")
     # In a process of its own, because PyTorch would add its memory and threads to all later tests.

@@ -78,6 +78,7 @@ def test_a_failure_is_two_clicks_away_and_all_text_stays_text(cluster, page):
         assert page.evaluate("document.documentElement.scrollWidth") <= 375, name
 
 
+@pytest.mark.long
 def test_an_operator_follows_a_task_from_the_stream_and_steps_in(cluster, page, tmp_path):
     dashboard = Dashboard.start(cluster)
     worker = cluster.worker()
@@ -164,6 +165,7 @@ def test_the_page_of_a_job_has_its_steps(cluster, page, tmp_path):
     assert job.details().steps[0].id != first
 
 
+@pytest.mark.long
 def test_a_bulk_action_takes_the_jobs_that_its_dialog_has_counted(cluster, page):
     dashboard = Dashboard.start(cluster)
     cluster.worker()
@@ -307,6 +309,7 @@ def silence_and_end_it(page):
     expect(button(page, "Unsilence")).to_have_count(0)
 
 
+@pytest.mark.long
 def test_two_clusters_behind_one_nginx_with_a_password(cluster, page, tmp_path):
     first, second = (Dashboard.start(cluster, "--name", name, name=name) for name in ("first", "second"))
     (tmp_path / "users").write_text("ada:{PLAIN}secret\n")

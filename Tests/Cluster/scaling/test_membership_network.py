@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.timing, pytest.mark.needs("namespaces", "iproute2")]
 
 
 @pytest.mark.needs("nftables")
+@pytest.mark.long
 def test_sixteen_members_with_loss_kills_and_a_partition(cluster: Cluster) -> None:
     east, west = ([side, *(f"{side}{number}" for number in range(1, 8))] for side in ("east", "west"))
     members = Members(cluster)

@@ -66,6 +66,7 @@ def test_a_task_of_low_priority_ends_while_urgent_ones_keep_coming(cluster: Clus
         stop.set()
 
 
+@pytest.mark.long
 def test_a_task_does_not_wait_for_50_000_of_another_client(cluster: Cluster) -> None:
     cluster.scheduler()
     cluster.worker(slots=2)

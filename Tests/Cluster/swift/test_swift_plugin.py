@@ -308,6 +308,7 @@ def user_package(root: Path) -> Path:
 @pytest.mark.timeout(900)
 # The preview of Swift Build in Swift 6.3 sometimes crashes in libdispatch while it plans a build.
 @pytest.mark.parametrize("build_system", ["native", pytest.param("swiftbuild", marks=pytest.mark.long)])
+@pytest.mark.long
 def test_a_build_does_only_what_an_edit_of_python_requires(tmp_path, build_system):
     package = user_package(tmp_path)
     (package / "Sources/App/Caller.swift").write_text("\nfunc call() { _ = Shop.price(count: 3) }\n")

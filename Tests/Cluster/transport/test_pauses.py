@@ -94,6 +94,7 @@ def test_a_returning_worker_receives_its_definitions_again(cluster: Cluster, tmp
 
 @pytest.mark.parametrize("who", ["workers", "workers and executors", "scheduler", "everything", "executors"])
 @pytest.mark.parametrize("seconds", [0.2, 1.2])
+@pytest.mark.long_cases("0.2-")
 def test_all_tasks_complete_after_a_pause(cluster: Cluster, who: str, seconds: float) -> None:
     """The pauses are shorter and longer than the lease of a worker."""
     scheduler = cluster.scheduler(*LEASE)

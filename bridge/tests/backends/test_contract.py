@@ -88,6 +88,7 @@ def test_output_and_logs_belong_to_their_task(client: TaskView) -> None:
 
 
 @pytest.mark.full
+@pytest.mark.long_cases("ray", "dask")
 def test_large_values(client: TaskView) -> None:
     import numpy as np
 

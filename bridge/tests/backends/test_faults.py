@@ -77,6 +77,7 @@ def test_tasks_survive_a_killed_backend_worker(client: TaskView, engine: Engine,
 
 
 @pytest.mark.engines(*FOREIGN)
+@pytest.mark.long_cases("ray")
 def test_a_terminated_backend_worker_finishes_running_tasks(
     client: TaskView, engine: Engine, tmp_path: Path
 ) -> None:

@@ -63,6 +63,7 @@ def run_sealed(case: str, folder: Path) -> dict[str, Any]:
 
 @pytest.mark.starts_ray
 @pytest.mark.parametrize("case", ["product", "tests", "benchmarks", "tpu"])
+@pytest.mark.long_cases("benchmarks")
 def test_engines_stay_on_loopback_and_leave_the_home_alone(case: str, tmp_path: Path) -> None:
     if case in ("tests", "benchmarks"):
         require("redis")
@@ -78,6 +79,7 @@ def test_engines_stay_on_loopback_and_leave_the_home_alone(case: str, tmp_path: 
 @pytest.mark.starts_ray
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("case", ["example", pytest.param("ray_libraries", marks=pytest.mark.long)])
+@pytest.mark.long
 def test_whole_programs_run_as_drivers_and_stay_on_loopback(case: str, tmp_path: Path) -> None:
     require("redis")
     seen = run_sealed(case, tmp_path)

@@ -145,6 +145,9 @@ def test_a_step_runs_on_the_engine_and_its_job_does_not(
 
 @pytest.mark.engines(*KINDS)
 @pytest.mark.parametrize("place", function_table.PLACES)
+@pytest.mark.long_cases(
+    "ray-module", "ray-notebook", "dask-module", "dask-notebook", "celery-script", "celery-module"
+)
 def test_each_function_of_the_table_gives_what_its_plain_call_gives(
     chosen: TaskView, engine: Engine, cluster: Cluster, place: str
 ) -> None:
@@ -167,6 +170,7 @@ NEEDS_MAIN_THREAD = [
 
 @pytest.mark.engines(*KINDS)
 @pytest.mark.usefixtures("chosen")
+@pytest.mark.long_cases("dask")
 def test_a_task_that_meets_a_limit_runs_natively(engine: Engine, cluster: Cluster) -> None:
     for body in NEEDS + NEEDS_MAIN_THREAD * (engine.name == "dask"):
         task = function(body)

@@ -102,6 +102,7 @@ def test_values_of_the_engine_are_arguments(client: TaskView, engine: Engine, cl
 
 
 @pytest.mark.engines("ray")
+@pytest.mark.long
 def test_values_of_rays_client_are_arguments(client: TaskView, engine: Engine, cluster: Cluster) -> None:
     run_program(BEGIN["ray"].replace("127.0.0.1:{own_port}", "{address}"), engine, cluster)
 

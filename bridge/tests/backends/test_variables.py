@@ -124,6 +124,7 @@ def test_such_a_call_has_its_worker_of_dask_and_passes_its_env_to_its_tasks(with
 
 
 @pytest.mark.engines("ray")
+@pytest.mark.long
 def test_the_tasks_that_a_call_starts_on_ray_have_its_env(with_env, folder, tmp_path):
     modules = shutil.make_archive(tmp_path / "modules", "zip", *os.path.split(folder))
 
@@ -163,6 +164,7 @@ def test_an_env_does_not_override_the_gpu_of_the_engine(with_env):
 
 
 @pytest.mark.engines("dask", "ray")
+@pytest.mark.long_cases("dask")
 def test_an_idle_process_does_not_keep_the_gpu_from_the_next_call(with_env, engine, tmp_path):
     def use_gpu():
         """It keeps the device until its process ends. Ray may start the next call while that exits."""
@@ -181,6 +183,7 @@ def test_an_idle_process_does_not_keep_the_gpu_from_the_next_call(with_env, engi
 
 
 @pytest.mark.engines("dask")
+@pytest.mark.long
 def test_a_worker_of_dask_does_not_keep_the_gpu_of_a_client_without_an_env(with_env):
     def place():
         import distributed
@@ -214,6 +217,7 @@ def test_a_plain_function_with_a_gpu_ends_its_worker_of_ray(client):
 
 
 @pytest.mark.engines("dask")
+@pytest.mark.long
 def test_a_driver_does_not_override_the_gpu_of_a_worker_of_dask(client, cluster):
     def drive():
         import distributed

@@ -100,6 +100,7 @@ def test_a_command_has_the_code_of_its_client_and_its_output_arrives_once_while_
 
 
 @pytest.mark.engines("celery", "dask", "ray")
+@pytest.mark.long_cases("ray", "dask")
 def test_nothing_is_imported_before_the_program(driving, engine):
     script = "import sys; print(*(one for one in sys.modules if one.startswith(('shop', *sys.argv[1:]))))"
     command = isthmus.command("python", "-c", script, engine.name, "distributed", text=True)
@@ -114,6 +115,7 @@ ON_WORKERS = {
 
 
 @pytest.mark.engines("celery", "dask", "ray")
+@pytest.mark.long_cases("dask")
 def test_a_key_in_env_reaches_tasks_and_drivers_but_no_command_line_or_file(driving, engine):
     key = secrets.token_hex(16)
     script = isthmus.command("python", "-c", ON_WORKERS[engine.name], text=True)

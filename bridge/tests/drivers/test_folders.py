@@ -145,6 +145,7 @@ print(json.dumps([seen, pathlib.Path("out.csv").read_text(), *failures, failed])
 
 
 @ray_only
+@pytest.mark.long
 def test_tasks_of_ray_have_the_folder_and_variables_and_do_not_wait_for_declared_resources(driving):
     assert run(driving, TASKS, env={"OF_COMMAND": "yes"}) == [
         ["north", "$$ ${", None, "Dear ${NAME} in $HOME", "yes", "own", 0],
@@ -206,6 +207,7 @@ print(json.dumps([
 
 
 @ray_only
+@pytest.mark.long
 def test_a_driver_gets_the_devices_and_the_cluster_that_it_names_or_an_error(driving):
     assert run(driving, DEVICES) == [
         "this driver sets CUDA_VISIBLE_DEVICES=2,3",
@@ -259,6 +261,7 @@ def is_held(folder):
 
 
 @ray_only
+@pytest.mark.long
 def test_a_second_deployment_has_its_own_code_and_the_first_keeps_its_folder(driving, project):
     first, _, answers = run(driving, DEPLOY, "FIRST")
     assert answers == [[19, ["FIRST"], first]]

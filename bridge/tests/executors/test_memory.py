@@ -6,6 +6,7 @@ import pickle
 from pathlib import Path
 
 import executor_driver as driver
+import pytest
 from executor_driver import NEUTRAL, PICKLE, Executor, Payload, pickled
 from kit.cluster import RELEASE
 
@@ -78,6 +79,7 @@ def test_a_python_executor_keeps_no_large_payload(one_python: Path) -> None:
         assert_flat(executor, kinds, PICKLE)
 
 
+@pytest.mark.long
 def test_a_swift_executor_keeps_no_large_payload() -> None:
     command = [str(RELEASE / "TestFunctions"), "--isthmus-executor"]
     with Executor("", "", command=command) as executor:

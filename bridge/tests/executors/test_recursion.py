@@ -9,6 +9,7 @@ import textwrap
 from pathlib import Path
 
 import executor_driver as driver
+import pytest
 from kit.cluster import BINARY
 
 PROGRAM = """
@@ -66,6 +67,7 @@ PROGRAM = """
 """
 
 
+@pytest.mark.long_cases("conda", "3.10")
 def test_endless_recursion(python: Path, tmp_path: Path) -> None:
     program = tmp_path / "program.py"
     program.write_text(textwrap.dedent(PROGRAM))

@@ -130,6 +130,7 @@ def test_an_interrupt_leaves_nothing_behind(client: Client) -> None:
     assert len(injector) > 500
 
 
+@pytest.mark.long
 def test_a_handler_submits_and_cancels(client: Client) -> None:
     """A handler may interrupt a submit, and must not use the same task number or record."""
     futures: list[Future[int]] = []

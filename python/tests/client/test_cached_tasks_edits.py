@@ -287,6 +287,7 @@ assert all(a == b for a, b in pairs) and len(set(pairs)) == len(pairs), [a == b 
 
 
 @pytest.mark.needs("torch", "namespaces")
+@pytest.mark.long
 def test_tensors_count_by_their_content() -> None:
     # In a process of its own, because PyTorch would add its memory and threads to all later tests.
     environment = os.environ | {"PYTHONPATH": str(Path(sys.prefix, "torch"))}

@@ -50,7 +50,9 @@ def test_a_database_that_an_earlier_task_has_opened(run, tmp_path):
         empty.execute("create table items (name)")
 
     def items():
-        return importlib.import_module("shop").connection().execute("select * from items").fetchall()
+        import shop
+
+        return shop.connection().execute("select * from items").fetchall()
 
     for first in "ac":
         with run() as (client, ask):

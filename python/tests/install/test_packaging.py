@@ -126,6 +126,7 @@ def sdist_of(folder: Path, out: Path) -> Path:
 
 
 @pytest.mark.parametrize("way", ["git", "git with subdirectory", "sdist"])
+@pytest.mark.long_cases("git")
 def test_each_source_gives_a_whole_wheel(repository: Path, tmp_path: Path, way: str) -> None:
     if way == "sdist":
         source = str(sdist_of(repository, tmp_path))
@@ -218,6 +219,7 @@ def test_the_quick_build_is_not_installed(repository: Path, tmp_path: Path) -> N
     assert "names the quick build" in refusal(repository, ISTHMUS_BINARY=tmp_path / "isthmus-local")
 
 
+@pytest.mark.long
 def test_an_editable_install_follows_the_repository(
     repository: Path, without_swift: Path, tmp_path: Path
 ) -> None:

@@ -48,6 +48,7 @@ def run(module: str, *arguments: str) -> str:
 
 
 @pytest.mark.parametrize("checker", [mypy, pyright])
+@pytest.mark.long_cases("pyright")
 def test_a_program_is_checked(checker: object, tmp_path: Path) -> None:
     told = checker(tmp_path)  # type: ignore[operator]
     found = {int(line) for line in re.findall(r"typed_user\.py:(\d+):(?:\d+)?[ :-]+error", told)}

@@ -118,7 +118,7 @@ def test_the_copy_has_the_tracked_files_as_they_are_on_the_disk(clones, change, 
 
 def test_a_clean_run_finds_no_packages_programs_or_logs_of_an_earlier_one(clones):
     made = [".venv/lib/dropped.py", f"{RESULTS}/tool", f"{RESULTS}/tool.resources/old.py", ".build/site/a"]
-    compiled = [f"{RESULTS}/Tool.build/a.o", ".build/quick/build.db"]
+    compiled = [f"{RESULTS}/Tool.build/a.o", ".build/quick/build.db", ".mypy_cache/3.11/a"]
     clones.run("".join(f"install -D /dev/null {name};" for name in made + compiled))
     clones.run(":")
     assert all((clones.workspace / name).exists() for name in made + compiled)
@@ -156,6 +156,7 @@ def test_a_process_that_a_command_leaves_behind_does_not_hold_the_lock(clones):
         assert "Waiting" not in clones.run(":")
 
 
+@pytest.mark.long
 def test_a_module_whose_sources_are_deleted_cannot_be_imported(tmp_path):
     clones, build = Clones(tmp_path), "swift build --build-system native -debug-info-format none"
     clones.commit(

@@ -79,6 +79,7 @@ def listening():
 
 
 @needs_torch
+@pytest.mark.long
 def test_pytorch_goes_on_from_its_checkpoint_and_listens_only_on_loopback():
     run_apart(check_pytorch)
 

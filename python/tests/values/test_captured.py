@@ -251,6 +251,7 @@ def test_any_changes_in_any_order(cluster: Client, changes: list[tuple[str, int,
 
 @given(st.lists(st.tuples(st.sampled_from(CHANGES), st.integers(0, 5)), max_size=6))
 @settings(deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@pytest.mark.long
 def test_a_watch_holds_until_something_changes(cluster: Client, changes: list[tuple[str, int]]) -> None:
     program = Program()
     for change, number in changes:

@@ -101,6 +101,7 @@ def test_a_served_map_shows_ids_and_rows_as_text_and_says_when_it_has_ended(page
     expect(page.get_by_role("alert")).to_contain_text("has ended")
 
 
+@pytest.mark.long
 def test_an_export_works_as_files_after_its_cluster_has_ended(page, tmp_path):
     with isthmus.Client(slots=1) as client:
         scene = cloud(client)
@@ -153,6 +154,7 @@ def towns(cluster):
 
 
 @pytest.mark.parametrize("exported", [False, True])
+@pytest.mark.long_cases("True")
 def test_the_largest_nodes_are_labelled_first_and_any_is_found(page, towns, tmp_path, exported):
     graph, places, people = towns
     scene = viz.graph(graph, places, size=people, edge_opacity=0)

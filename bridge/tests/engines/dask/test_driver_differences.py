@@ -35,6 +35,7 @@ def driving():
         yield client.options(drives="dask", timeout=2 * SECONDS)
 
 
+@pytest.mark.long
 def test_a_key_that_another_driver_has_chosen_is_refused(driving):
     class Program:
         def hold(self, number):
@@ -84,6 +85,7 @@ def test_calls_and_graphs_on_dask_follow_the_folder_of_the_program(driving, tmp_
     assert on_dask.submit(os.getcwd).result(SECONDS) == start
 
 
+@pytest.mark.long
 def test_a_program_without_a_client_prints_the_same_as_by_itself(driving):
     done = driving.submit(isthmus.command("python", "-c", WITHOUT_CLIENT, text=True)).result()
     assert done.stdout == subprocess.check_output([sys.executable, "-c", WITHOUT_CLIENT], text=True)

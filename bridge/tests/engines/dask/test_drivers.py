@@ -191,6 +191,7 @@ def by_itself(folder, *args):
     return subprocess.check_output(command, cwd=copy, env=os.environ | SHELL, text=True, timeout=4 * SECONDS)
 
 
+@pytest.mark.long
 def test_each_run_has_its_own_code_folder_and_variables(plain, other, bring, tmp_path):
     def expected(tax):
         variables = ["north", "${REGION}", None, "Dear ${NAME}"]
@@ -242,6 +243,7 @@ def test_a_program_prints_the_same_as_by_itself(plain, bring, tmp_path, program)
 
 
 @pytest.mark.parametrize("how", ["cancelled", pytest.param("killed", marks=pytest.mark.long)])
+@pytest.mark.long_cases("own-cancelled")
 def test_nothing_of_a_stopped_driver_stays(plain, tmp_path, how):
     def spin():
         try:

@@ -119,6 +119,7 @@ def test_a_lock_of_isthmus_can_be_given(cluster: Client, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("target", ["array", "netcdf"])
+@pytest.mark.long_cases("array")
 def test_graphs_whose_writers_do_not_exclude_each_other_are_refused(tmp_path: Path, target: str) -> None:
     gate, lock = tmp_path / "gate", SerializableLock()
 

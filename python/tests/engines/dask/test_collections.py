@@ -57,6 +57,7 @@ def client(engine: LocalCluster) -> Iterator[Client]:
 
 
 @pytest.mark.parametrize("kind", PLACES)
+@pytest.mark.long
 def test_collections_run_on_the_requested_backend(client: Client, engine: LocalCluster, kind: str) -> None:
     workers = {worker.pid for worker in engine.workers.values()}
     own = client.options(backend="native").submit(os.getpid).result(60)

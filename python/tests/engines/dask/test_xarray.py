@@ -59,6 +59,7 @@ def test_a_tree_of_persisted_data_is_written(cluster: Client, tmp_path: Path) ->
     assert xr.load_dataset(tmp_path / "a.nc", group="two").identical(DATA + 2)
 
 
+@pytest.mark.long
 def test_waiting_writers_start_no_further_processes(tmp_path: Path) -> None:
     pids = xr.DataArray(np.zeros(40, "i4"), name="pid").chunk(1)
     with Client(slots=2) as client, dask.config.set(scheduler=client):

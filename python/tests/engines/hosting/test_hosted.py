@@ -85,6 +85,7 @@ def scaled(host, cluster):
         yield made
 
 
+@pytest.mark.long_cases("ray")
 def test_every_feature_runs(host, tmp_path, subtests):
     swift = RELEASE / "TestFunctions"
     with Client(on=f"{host.address}?cooldown=5m", autoscale=(0, 2), slots=2, swift=swift) as client:
@@ -145,6 +146,7 @@ def test_a_pool_beside_other_workers_has_gpus_and_survives_a_killed_node(host, s
     eventually(lambda: not host.workers() and not scaled.states(), "idle nodes are given back", 120)
 
 
+@pytest.mark.long
 def test_a_driver_gets_the_cpus_of_nodes_that_wait_for_it(host):
     engine = host.name
 
