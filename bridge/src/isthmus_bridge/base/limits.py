@@ -27,6 +27,10 @@ BUNDLE_ALIGNMENT = 64
 MAPPED_BYTES_MIN = 1 << 20
 """A smaller read-only part of a mapped file is copied. That is cheap, and the task then needs no file."""
 
+TABLE_BYTES_MAX = 8 << 20
+TABLES_KEPT_MAX = 3
+"""An executor keeps so many tables with pickles up to this size. Loaded, one takes several times as much."""
+
 ARROW_UNUSED_BYTES_MAX = 4 << 10
 ARROW_UNUSED_SHARE = 4
 """An Arrow array is copied if its buffers have more unused bytes than the first, and than its size divided by

@@ -15,6 +15,7 @@ from isthmus_bridge.cancellation import TaskCancelled
 from isthmus_bridge.pickles import caches, dependencies, namespaces, script_classes, sources
 from isthmus_bridge.pickles.dependencies import ONE_DEPENDENCY, only_dependencies
 from isthmus_bridge.pickles.namespaces import loading
+from isthmus_bridge.tasks import tables
 from isthmus_bridge.values import both_forms, layouts, neutral
 
 if TYPE_CHECKING:
@@ -83,7 +84,7 @@ def load_value(payload: Payload) -> Any:
     if codec == PICKLE:
         if buffers and type(data) is bytes:
             return layouts.loads(data, buffers)
-        return pickle.loads(data, buffers=buffers)
+        return pickle.loads(data, buffers=buffers) if buffers else tables.load(data)
     if codec == NEUTRAL:
         return both_forms.load_result(memoryview(data))
     return bytes(data)
