@@ -1,4 +1,4 @@
-"""The calls of a `map` do not share their results."""
+"""The calls of a `map` do not share their results or their arguments."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from functools import lru_cache
 from typing import Any
 
 import numpy as np
+import pydantic
 import pytest
 
 from isthmus import Client, NotSerializable
+from isthmus._tasks.maps.copies import separated
 from isthmus._tasks.maps.pace import Pace
 
 CALLS = 40
@@ -67,6 +69,68 @@ def test_a_result_is_what_its_call_returned(cluster: Client, kind: str, is_async
     assert [find(result)[0] for result in results] == list(range(CALLS))
     if isinstance(find(results[0]), np.ndarray):
         assert find(results[0]).flags.writeable == find(results[-1]).flags.writeable
+
+
+def shapes():
+    """For each kind, how to put a list into an argument, and how to find it there."""
+
+    @dataclass
+    class Box:
+        content: Any
+
+    class Model(pydantic.BaseModel, extra="allow"):
+        content: Any = None
+        _hidden: Any = None
+
+    def hidden(content):
+        model = Model()
+        model._hidden = content
+        return model
+
+    return {
+        "dict": (lambda x: {"a": (1, 2), "b": x}, lambda x: x["b"]),
+        "tuple": (lambda x: (1, x), lambda x: x[1]),
+        "records": (lambda x: Box([Box(x)]), lambda x: x.content[0].content),
+        "field": (lambda x: Model(content=x), lambda x: x.content),
+        "extra": (lambda x: Model(other=x), lambda x: x.other),
+        "private": (hidden, lambda x: x._hidden),
+    }
+
+
+@pytest.mark.parametrize("kind", shapes())
+def test_arguments_are_pickled_together_only_if_they_share_nothing(cluster, kind):
+    wrap, find = shapes()[kind]
+
+    def append(argument):
+        find(argument).append(1)
+        return len(find(argument))
+
+    shared = []
+    own = ([wrap([]) for _ in range(CALLS)],)
+    assert separated(own) is own
+    for arguments in (own[0], [wrap(shared) for _ in range(CALLS)], [wrap([])] * CALLS):
+        assert list(cluster.map(append, arguments)) == [1] * CALLS
+    # The same object may be in different columns of different calls.
+    pairs = cluster.map(lambda one, other: append(one) + append(other), own[0], own[0][1:])
+    assert list(pairs) == [2] * (CALLS - 1)
+
+
+@pytest.mark.parametrize("kind", ["field", "extra", "private"])
+def test_a_model_that_is_reused_is_what_its_call_returned(cluster, kind):
+    wrap, find = shapes()[kind]
+    buffer = lru_cache(lambda: wrap([]))
+    flat = lru_cache(lambda: type(wrap(0))())
+
+    def append(number):
+        find(buffer())[:] = [number]
+        return buffer()
+
+    def assign(number):
+        flat().content = number
+        return flat()
+
+    assert [find(model) for model in cluster.map(append, range(CALLS))] == [[n] for n in range(CALLS)]
+    assert [model.content for model in cluster.map(assign, range(CALLS))] == list(range(CALLS))
 
 
 def test_a_result_that_cannot_be_pickled_is_reported(cluster: Client) -> None:

@@ -24,7 +24,7 @@ from isthmus_bridge.pickles.later import Later
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["Buffers", "Pickler", "Snapshots", "is_record", "is_value"]
+__all__ = ["Buffers", "Pickler", "Snapshots", "is_model", "is_record", "is_value"]
 
 #: Classes whose instances never change, by their top module. None is imported for this.
 _VALUES: Final = {
@@ -34,6 +34,12 @@ _VALUES: Final = {
     "pathlib": {"PosixPath", "PurePosixPath", "PureWindowsPath"},
     "uuid": {"UUID"},
 }
+
+
+_PROTOCOLS: Final = (
+    *("__new__", "__del__", "__copy__", "__getattribute__", "__getnewargs__", "__getnewargs_ex__"),
+    *("__reduce__", "__reduce_ex__", "__getstate__", "__setstate__"),
+)
 
 
 def is_value(kind: type) -> bool:
@@ -56,6 +62,18 @@ def is_record(kind: Any) -> bool:
         and not any(isinstance(vars(one).get("__dict__"), property) for one in kind.__mro__)
         and not hasattr(kind, "__del__")
         and not hasattr(kind, "__getattr__")
+    )
+
+
+def is_model(kind: Any) -> bool:
+    """Whether this is a model of pydantic 2 that leaves pickling and copying to pydantic."""
+    base = getattr(sys.modules.get("pydantic.main"), "BaseModel", None)
+    return (
+        base is not None
+        and hasattr(base, "__pydantic_fields_set__")
+        and issubclass(kind, base)
+        and kind not in copyreg.dispatch_table
+        and all(getattr(kind, name, None) is getattr(base, name, None) for name in _PROTOCOLS)
     )
 
 

@@ -51,9 +51,10 @@ class _Keeper:
         self._copy: Callable[[Any], Any] | None = _deep_copy if is_neutral else None
         self._unsafe: set[type] = set()
         self._records: set[type] = set()
+        self._models: set[type] = set()
         self._array = getattr(sys.modules.get("numpy"), "ndarray", None)
 
-    def kept(self, value: Any, place: int) -> Any:
+    def kept(self, value: Any, place: int) -> Any:  # noqa: PLR0912 - one branch per kind
         """What to encode for the result of the call in this place."""
         if place == self._last:
             # No call follows. Large results are mostly alone in their chunk, and so are not copied.
@@ -75,19 +76,28 @@ class _Keeper:
                 copy = object.__new__(kind)
                 copy.__dict__.update(attributes)
                 return copy
+        elif kind in self._models:
+            if not (value.__pydantic_private__ or value.__pydantic_extra__) and are_safe(
+                map(type, value.__dict__.values())
+            ):
+                return value.__copy__()
         elif kind not in self._unsafe:
-            from isthmus_bridge.pickles.apart import is_record, is_value
-
-            if is_value(kind):
-                self.safe.add(kind)
-                return value
-            (self._records if is_record(kind) else self._unsafe).add(kind)
+            self._classify(kind)
+            return value if kind in self.safe else self.kept(value, place)
         if self._copy is None:
             # This imports cloudpickle, which takes time.
             from isthmus_bridge.pickles.apart import Snapshots
 
             self._copy = Snapshots().of
         return self._copy(value)
+
+    def _classify(self, kind: type) -> None:
+        from isthmus_bridge.pickles.apart import is_model, is_record, is_value
+
+        if is_value(kind):
+            self.safe.add(kind)
+        else:
+            (self._records if is_record(kind) else self._models if is_model(kind) else self._unsafe).add(kind)
 
 
 def _deep_copy(value: Any) -> Any:

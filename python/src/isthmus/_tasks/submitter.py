@@ -32,6 +32,7 @@ from .._values.pickling.packing import (
     PROTOCOL,
     WithoutClasses,
     class_listeners,
+    has_script_class,
     pack,
     pack_futures,
     registered,
@@ -207,7 +208,9 @@ class Submitter:
         if not number:
             return pack(self.engine, (function, sent, kwargs), self._snapshot)
         define = partial(self.definitions.with_classes, number, function, options)
-        return pack(self.engine, (sent, kwargs), self._snapshot, define=define)
+        return pack(
+            self.engine, (sent, kwargs), self._snapshot, is_of_script=has_script_class(args), define=define
+        )
 
     def _not_submitted(
         self,

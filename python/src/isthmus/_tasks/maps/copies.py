@@ -1,7 +1,7 @@
 """Gives each call of a `map` its own copy of its arguments, and of the objects that its function holds.
 
-The arguments of each call become a pickle of their own inside that of the chunk, unless they cannot be
-changed; see `apart`. A function that holds objects is such a pickle too, which is loaded once for each call.
+The arguments of each call become a pickle of their own inside that of the chunk, unless they share nothing
+mutable; see `apart`. A function that holds objects is such a pickle too, which is loaded once for each call.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import contextlib
 import gc
 import io
 from collections.abc import Callable, Sequence
-from itertools import chain, groupby, repeat
+from itertools import chain, compress, groupby, repeat
 from operator import is_, itemgetter
 from types import FunctionType
 from typing import Any, Final
@@ -36,7 +36,7 @@ class ChunkTooLarge(Exception):
 def separated(columns: Columns) -> Columns:
     """Stands for `columns` in a pickle. It is the same object if no call can change another's arguments."""
     places = [place for place, column in enumerate(columns) if not _is_immutable(column)]
-    if not places or (len(places) == 1 and _are_separate(columns[places[0]])):
+    if _are_separate(list(chain.from_iterable(columns[place] for place in places))):
         return columns
     mixed: list[Any] = list(columns)
     column = columns[places[0]]
@@ -58,13 +58,36 @@ def _is_repeated(values: Sequence[Any]) -> bool:
 
 
 def _are_separate(values: Sequence[Any]) -> bool:
-    """Whether these are different records, all of whose attributes are immutable."""
-    if not all(map(apart.is_record, set(map(type, values)))):
-        return False
-    attributes: list[Any] = list(map(vars, values))
-    if len(set(map(id, attributes))) < len(values):
-        return False
-    return _is_immutable(list(chain.from_iterable(map(dict.values, attributes))))
+    """Whether no mutable object is part of these values twice. Looks at one level at a time, too."""
+    seen: set[int] = set()
+    while True:
+        kinds = {kind for kind in set(map(type, values)) - ATOMS if not apart.is_value(kind)}
+        tuples = set(filter(_is_frozen, kinds))
+        if not all(map(_is_pickled_by_parts, kinds - tuples)):
+            return False
+        if tuples and _is_immutable(_of_types(values, tuples)):
+            kinds -= tuples
+        if not kinds:
+            return True
+        mutable = _of_types(values, kinds)
+        expected = len(seen) + len(mutable)
+        seen.update(map(id, mutable))
+        if len(seen) < expected:
+            return False
+        values = gc.get_referents(*mutable)
+
+
+def _is_pickled_by_parts(kind: type) -> bool:
+    """Whether the pickle of an instance has only what the instance refers to."""
+    return kind in {list, set, dict} or apart.is_record(kind) or apart.is_model(kind)
+
+
+def _is_frozen(kind: type) -> bool:
+    return issubclass(kind, (tuple, frozenset)) and not kind.__dictoffset__
+
+
+def _of_types(values: Sequence[Any], kinds: set[type]) -> list[Any]:
+    return list(compress(values, map(kinds.__contains__, map(type, values))))
 
 
 def _is_immutable(values: Sequence[Any]) -> bool:
@@ -74,10 +97,10 @@ def _is_immutable(values: Sequence[Any]) -> bool:
         nested = {kind for kind in kinds - ATOMS if not apart.is_value(kind)}
         if not nested:
             return True
-        if not all(issubclass(kind, (tuple, frozenset)) and not kind.__dictoffset__ for kind in nested):
+        if not all(map(_is_frozen, nested)):
             return False
         if nested != kinds:
-            values = [value for value in values if type(value) in nested]
+            values = _of_types(values, nested)
         # A large tuple may occur in every call. This only saves work, so a sample is enough.
         if sum(map(len, values[::_SAMPLE_STEP])) * _SAMPLE_STEP > limits.CHUNK_ITEMS_SEARCHED_MAX:
             values = list(dict(zip(map(id, values), values, strict=True)).values())

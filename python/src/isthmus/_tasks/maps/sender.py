@@ -25,7 +25,7 @@ from ..._protocol import wire
 from ..._session.link.option_sets import with_name
 from ..._values.pickling.diagnosis import too_large_calls, wrapped
 from ..._values.pickling.handles import HandleError
-from ..._values.pickling.packing import pack
+from ..._values.pickling.packing import has_script_class, pack
 from ...errors import LimitExceeded, NotSerializable
 from ...future import Future
 from ...options import SwiftFunction, TaskOptions
@@ -128,10 +128,10 @@ class Sender:
         call: tuple[Any, Any, Any] = self._called, (args,) if self._chunked else args, {}
         may_split = not pace.fixed and len(columns[0]) > 1
         copies = separated(args) if may_split else args
+        sent = call[1:] if copies is args else ((copies,), {})
+        is_of_script = has_script_class(column[0] for column in columns)
         try:
-            data, views, futures = pack(
-                self._engine, call[1:] if copies is args else ((copies,), {}), memoryview
-            )
+            data, views, futures = pack(self._engine, sent, memoryview, is_of_script=is_of_script)
         except ChunkTooLarge:
             pace.is_single = True
             return None

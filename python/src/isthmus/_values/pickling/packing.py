@@ -13,7 +13,7 @@ import sys
 import threading
 import types
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple, Protocol
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
@@ -135,6 +135,7 @@ def pack(
     is_call: bool = True,
     *,
     is_compared: bool = False,
+    is_of_script: bool = False,
     define: Callable[[known_classes.Classes], tuple[Defined, bytes] | None] | None = None,
 ) -> Packed:
     """Pickle `value`. Futures of `client` inside it become references to their tasks.
@@ -143,6 +144,7 @@ def pack(
     inside the pickle. Unless `is_call` is true, it is pickled like a result: loading it does not change
     classes that its receiver knows. For `is_compared`, see `by_value.dumps`. If `define` returns a
     definition with the classes that `value` needs, and their head, the result is a `WithoutClasses`.
+    `is_of_script` saves the attempt by name for a value that is known to have a class of the main module.
     """
     current = _current
     outer = current.client, current.buffers, current.dependencies, current.is_call
@@ -151,7 +153,7 @@ def pack(
     take = _leave_buffer if keep is None else _take_buffer
     try:
         try:
-            data = MAIN if registered else arrays.dumps(value, take)
+            data = MAIN if registered or is_of_script else arrays.dumps(value, take)
         except Exception:
             data = MAIN
         definition = None
@@ -185,6 +187,11 @@ def pack(
         return packed
     finally:
         current.client, current.buffers, current.dependencies, current.is_call = outer
+
+
+def has_script_class(values: Iterable[object]) -> bool:
+    """Whether one of these values is an instance of a class of the main module."""
+    return "__main__" in [getattr(type(value), "__module__", "") for value in values]
 
 
 def pack_futures(
