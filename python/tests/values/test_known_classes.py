@@ -233,6 +233,25 @@ def test_the_items_of_a_stream(cluster: Client, script: dict[str, Any]) -> None:
     assert list(cluster.stream(script["generate"], CALLS)) == list(map(script["Order"], range(CALLS)))
 
 
+def test_a_stream_mixes_classes_and_other_items(cluster, script):
+    order, plain = script["Order"], script["Plain"]
+    kinds = [order, order, order, int, order, plain, plain, lambda n: [order(n)], order, order] * 3
+
+    def generate(order, plain):
+        makers = [order, order, order, int, order, plain, plain, lambda n: [order(n)], order, order] * 3
+        for number, make in enumerate(makers):
+            yield make(number)
+            # A large item goes another way.
+            if number == 1:
+                yield bytes(2 << 20)
+
+    items = list(cluster.stream(generate, order, plain))
+    assert items.pop(2) == bytes(2 << 20)
+    assert list(map(type, items)) == [type(make(0)) for make in kinds]
+    numbers = [getattr(item[0] if type(item) is list else item, "number", item) for item in items]
+    assert numbers == list(range(len(kinds)))
+
+
 def test_the_calls_of_a_map_share_no_record(cluster: Client, script: dict[str, Any]) -> None:
     plain, count = script["Plain"], 3000
     for records in ([plain(0) for _ in range(count)], [plain(0)] * count):

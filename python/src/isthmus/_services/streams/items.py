@@ -20,6 +20,7 @@ from ...errors import LimitExceeded, NotSerializable, pickling_error
 from ...future import Future
 from ..call import Call
 from . import limits
+from .heads import Heads
 from .protocol import Ticket
 
 _SCALARS: Final = frozenset({type(None), bool, int, float, str, bytes})
@@ -36,7 +37,7 @@ class TaskClient(Owner, Protocol):
         """See `Client`."""
 
 
-def encode(item: Any, ticket: Ticket, number: int) -> bytes | wire.Payload:
+def encode(item: Any, ticket: Ticket, number: int, heads: Heads) -> bytes | wire.Payload:
     """The payload of a small item in a call, or the parts of a large one, which still refer to its memory."""
     buffers: list[wire.Bytes] = []
     is_neutral = ticket["neutral"]
@@ -60,6 +61,9 @@ def encode(item: Any, ticket: Ticket, number: int) -> bytes | wire.Payload:
             f"item {number} of the stream, a {type(item).__qualname__}, {how}: {error}"
         ) from pickling_error(error)
     if not buffers and len(data) <= limits.INLINE_ITEM_BYTES_MAX:
+        # A later attempt does not know which item the reader has last got whole.
+        if not is_neutral and not ticket["resumes"]:
+            data = heads.shortened(data)
         return _pack_head(codec, wire.FORM_INLINE, 0, len(data)) + data
     size = len(data) + sum(map(len, buffers))
     if size > PAYLOAD_BYTES_MAX:

@@ -95,7 +95,7 @@ def _send(writer: Writer, items: Iterator[Any], delivered: Delivered, ticket: Ti
             delivered.compare_count(number)
             return stop.value
         number += 1
-        payload = encode(item, ticket, number)
+        payload = encode(item, ticket, number, writer.heads)
         if number <= delivered.count:
             writer.skip(payload)
             if number == delivered.count:
@@ -167,7 +167,7 @@ async def _send_in_loop(writer: Writer, items: Any, delivered: Delivered, ticket
             delivered.compare_count(number)
             return getattr(stop, "value", None)
         number += 1
-        payload = encode(item, ticket, number)
+        payload = encode(item, ticket, number, writer.heads)
         if number <= delivered.count:
             writer.skip(payload)
             if number == delivered.count:

@@ -29,6 +29,7 @@ from ...future import Future
 from ...options import SwiftFunction, TaskOptions
 from ..handle import calls_of
 from .hanging_up import loop_begins
+from .heads import restored
 from .producer import produce
 from .protocol import Ticket
 from .reader import News, Reader
@@ -70,6 +71,8 @@ class Stream(Generic[T_co]):
         #: The rest of the write that is being taken, the next item last.
         self._batch: list[tuple[int, bytes]] = []
         self._taken = 0
+        #: The last pickle that came with its head.
+        self._whole = b""
         #: The future of the next item, if that is large and was asked for.
         self._large: Future[Any] | None = None
         self._is_closed = False
@@ -181,8 +184,11 @@ class Stream(Generic[T_co]):
             raise end from None
         item: T_co
         try:
-            if codec == wire.PICKLE:
+            if codec == wire.PICKLE and data[0]:
+                self._whole = data
                 item = _loads(data)
+            elif codec == wire.PICKLE:
+                item = _loads(restored(data, self._whole))
             elif codec == wire.NEUTRAL:
                 item = neutral.unpack(data)
             else:

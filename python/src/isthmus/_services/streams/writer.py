@@ -16,6 +16,7 @@ from ..._session.threads.subtasks import Attempt
 from ..call import Call
 from ..handle import calls_of
 from . import limits
+from .heads import Heads
 from .items import Shelf, TaskClient
 from .protocol import SERVICE
 from .splices import digest_after
@@ -37,6 +38,7 @@ class Writer:
         self.first = 0
         #: Of the items before it. None if the stream cannot resume, so that nothing will be compared.
         self.digest: int | None = None
+        self.heads = Heads()
         self._gathered: list[bytes] = []
         #: The bytes of all items so far, and of those before the gathered ones.
         self._bytes = self._sent_bytes = 0
@@ -59,8 +61,11 @@ class Writer:
         now = _monotonic()
         if now >= self._send_at:
             earliest = now - limits.PROMPT_ITEMS_MAX * limits.GATHER_ITEMS_SECONDS
-            self._send_at = max(self._send_at, earliest) + limits.GATHER_ITEMS_SECONDS
-        elif (
+            self.flush()
+            # Sending does not count, or a busy machine would send each item alone and fall further behind.
+            self._send_at = max(self._send_at, earliest) + limits.GATHER_ITEMS_SECONDS + _monotonic() - now
+            return True
+        if (
             len(gathered) < limits.ITEMS_PER_WRITE_MAX
             and self._bytes - self._sent_bytes < limits.BYTES_PER_WRITE_MAX
         ):
