@@ -1,6 +1,7 @@
-"""`python -m benchmarks.ml_gangs`: how long a gang of two takes to train again after a rank is killed.
+"""`python -m benchmarks.ml_gangs`: what a gang of two takes to exchange a number, and to restart.
 
-Beside it stands the time in which two bare processes only import the same modules, which every restart needs.
+Beside an exchange stands a pipe. Beside the time from the kill of a rank to the next step stands that in
+which two bare processes only import the same modules, which every restart needs.
 The ranks of XGBoost listen on all addresses; docs/guides/machine-learning.md shows how to confine them.
 """
 
@@ -8,6 +9,7 @@ from __future__ import annotations
 
 import argparse
 import logging
+import multiprocessing
 import os
 import signal
 import statistics
@@ -16,6 +18,7 @@ import sys
 import time
 from collections.abc import Callable
 from importlib import import_module
+from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +28,38 @@ from isthmus.ml import Rank
 from .rows import Row
 
 TORCH = str(Path(sys.prefix, "torch"))
+EXCHANGES = 2000
+
+
+def seconds_per_exchange(exchange: Callable[[int], object]) -> float:
+    # The first one waits for the other process to start.
+    exchange(0)
+    began = time.perf_counter()
+    for number in range(EXCHANGES):
+        exchange(number)
+    return (time.perf_counter() - began) / EXCHANGES
+
+
+def in_gang(rank: Rank) -> float:
+    return seconds_per_exchange(rank.exchange)
+
+
+def at_end(end: Connection) -> float:
+    def exchange(number: int) -> object:
+        end.send(number)
+        return end.recv()
+
+    return seconds_per_exchange(exchange)
+
+
+def over_pipe() -> float:
+    context = multiprocessing.get_context("spawn")
+    here, there = context.Pipe()
+    other = context.Process(target=at_end, args=[there])
+    other.start()
+    seconds = at_end(here)
+    other.join()
+    return seconds
 
 
 def after_step(rank: Rank) -> float:
@@ -94,6 +129,9 @@ def main() -> None:
     turns = parser.parse_args().turns
     logging.getLogger("isthmus").setLevel(logging.ERROR)
     with isthmus.Client(slots=2) as client:
+        pairs = [(max(client.gang(in_gang, size=2)), over_pipe()) for _ in range(max(3, turns))]
+        exchange, pipe = (1e6 * statistics.median(found) for found in zip(*pairs, strict=True))
+        Row("two ranks of a gang exchange a number", exchange, "µs", "a pipe", pipe).report()
         for name, (train, modules) in CASES.items():
             # The first import reads the files from the disk, and may compile them.
             import_seconds(modules)

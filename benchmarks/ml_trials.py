@@ -10,26 +10,45 @@ from collections.abc import Callable
 from functools import partial
 
 import optuna
+from optuna.storages.journal import JournalFileBackend, JournalStorage
 
 import isthmus
 
 from .rows import Row
+
+Objective = Callable[[optuna.Trial], float]
 
 
 def objective(trial: optuna.Trial) -> float:
     return sum(trial.suggest_float(name, -1, 1) ** 2 for name in "abcde")
 
 
-def seconds_per_trial(run: Callable[..., None], has_database: bool, trials: int, folder: str | None) -> float:
+def with_epochs(trial: optuna.Trial) -> float:
+    loss = trial.suggest_float("x", 0, 1)
+    for epoch in range(20):
+        trial.report(loss + 1 / (1 + epoch), epoch)
+        if trial.should_prune():
+            raise optuna.TrialPruned
+    return loss
+
+
+def seconds_per_trial(
+    run: Callable[..., None], function: Objective, kept_in: str, trials: int, folder: str | None
+) -> float:
     with tempfile.TemporaryDirectory(dir=folder) as place:
-        storage = f"sqlite:///{place}/study.db" if has_database else None
+        storage: str | JournalStorage | None = None
+        if kept_in == "SQLite":
+            storage = f"sqlite:///{place}/study.db"
+        elif kept_in == "journal":
+            storage = JournalStorage(JournalFileBackend(f"{place}/study.log"))
         # The random sampler costs next to nothing, so what remains is the cost of keeping the study.
-        study = optuna.create_study(storage=storage, sampler=optuna.samplers.RandomSampler())
+        # With a seed, each way prunes the same trials.
+        study = optuna.create_study(storage=storage, sampler=optuna.samplers.RandomSampler(seed=1))
         start = time.perf_counter()
-        run(study, objective, n_trials=trials)
+        run(study, function, n_trials=trials)
         seconds = time.perf_counter() - start
-        if len(study.get_trials(states=[optuna.trial.TrialState.COMPLETE])) != trials:
-            raise SystemExit("some trials are not complete")
+        if [trial.state.name in ("COMPLETE", "PRUNED") for trial in study.trials] != [True] * trials:
+            raise SystemExit("some trials are neither complete nor pruned")
     return seconds / trials
 
 
@@ -41,11 +60,14 @@ def main() -> None:
     given = parser.parse_args()
     optuna.logging.set_verbosity(optuna.logging.WARNING)
     with isthmus.Client(slots=2) as client:
-        ways: dict[str, tuple[Callable[..., None], bool]] = {
-            "SQLite": (optuna.Study.optimize, True),
-            "memory": (optuna.Study.optimize, False),
-            "one": (partial(isthmus.ml.optimize, client=client, n_jobs=1), False),
-            "two": (partial(isthmus.ml.optimize, client=client, n_jobs=2), False),
+        ours = partial(isthmus.ml.optimize, client=client)
+        ways: dict[str, tuple[Callable[..., None], Objective, str]] = {
+            "SQLite": (optuna.Study.optimize, objective, "SQLite"),
+            "memory": (optuna.Study.optimize, objective, "memory"),
+            "one": (partial(ours, n_jobs=1), objective, "memory"),
+            "two": (partial(ours, n_jobs=2), objective, "memory"),
+            "journal": (optuna.Study.optimize, with_epochs, "journal"),
+            "epochs": (partial(ours, n_jobs=1), with_epochs, "memory"),
         }
         samples: dict[str, list[float]] = {name: [] for name in ways}
         for _ in range(given.turns + 1):
@@ -56,6 +78,9 @@ def main() -> None:
     Row("a trial, one at a time", costs["one"], "ms", "Optuna with SQLite", costs["SQLite"]).report()
     Row("a trial, two at a time", costs["two"], "ms", "Optuna with SQLite", costs["SQLite"]).report()
     Row("a trial, beside a study in memory", costs["one"], "ms", "Optuna", costs["memory"]).report()
+    Row(
+        "a trial that reports each epoch", costs["epochs"], "ms", "Optuna's journal file", costs["journal"]
+    ).report()
 
 
 if __name__ == "__main__":

@@ -15,7 +15,8 @@ import pytest
 from kit import ctrl_c
 
 import isthmus
-from isthmus.ml._gangs import gathering, limits, network
+from isthmus.ml import _nearby
+from isthmus.ml._gangs import attempt, gathering, limits, network
 
 
 @pytest.fixture(scope="module")
@@ -23,6 +24,13 @@ def client():
     with isthmus.Client(slots=2) as client:
         yield client
         assert client.actors() == []
+
+
+@pytest.fixture(params=["socket", "scheduler"])
+def _either_way(request, monkeypatch):
+    """If only one rank reaches the client's socket, all ask through the scheduler, as on several machines."""
+    if request.param == "scheduler":
+        monkeypatch.setattr(_nearby, "CALLERS_MAX", 1)
 
 
 def until(condition):
@@ -55,6 +63,25 @@ def test_ranks_learn_their_place_and_meet_on_loopback(client):
     assert client.submit(os.getenv, "RANK").result() is None
 
 
+@pytest.mark.usefixtures("_either_way")
+def test_ranks_exchange_small_and_large_values_in_step(client):
+    def swap(rank):
+        sizes = [*range(20), 2 << 20]
+        return all(rank.exchange(bytes(n + rank.index)) == [bytes(n), bytes(n + 1)] for n in sizes)
+
+    assert client.gang(swap, size=2) == [True, True]
+    until(lambda: "isthmus-nearby" not in [thread.name for thread in threading.enumerate()])
+
+
+def test_ranks_beside_their_client_exchange_without_the_scheduler(client, monkeypatch):
+    shown = []
+    monkeypatch.setattr(attempt, "show_output", shown.append)
+    client.gang(lambda rank: [rank.exchange(n) for n in range(10)], size=2)
+    # Each rank has its run, and the call that waits for a request in vain.
+    assert 2 <= len(shown) <= 4
+
+
+@pytest.mark.usefixtures("_either_way")
 def test_all_restart_from_the_last_complete_checkpoint(client):
     def count(rank):
         began = rank.load((0, b""))[0], rank.load_own()
@@ -95,6 +122,7 @@ def test_the_error_of_a_rank_is_raised_and_stops_the_others(client, tmp_path):
         (lambda rank: rank.barrier() if rank.index else rank.save_own(1), "the same collective calls"),
     ],
 )
+@pytest.mark.usefixtures("_either_way")
 def test_ranks_that_disagree_get_an_error(client, function, words):
     with pytest.raises(RuntimeError, match=words):
         client.gang(function, size=2)

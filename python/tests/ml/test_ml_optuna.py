@@ -2,9 +2,11 @@
 
 import multiprocessing
 import os
+import pickle
 import signal
 import threading
 import time
+from unittest import mock
 
 import joblib
 import optuna
@@ -13,6 +15,8 @@ from kit.ctrl_c import interruptible
 from optuna.trial import TrialState
 
 import isthmus
+from isthmus.ml import _nearby
+from isthmus.ml._optuna import switchboard
 
 
 @pytest.fixture
@@ -25,10 +29,18 @@ def optimize(cluster):
     return run
 
 
+@pytest.fixture(params=["socket", "topics"])
+def _either_way(request, monkeypatch):
+    """A trial that is turned away at the socket uses the topics, like one on another machine."""
+    if request.param == "topics":
+        monkeypatch.setattr(_nearby, "CALLERS_MAX", 0)
+
+
 def states(study):
     return [trial.state.name for trial in study.trials]
 
 
+@pytest.mark.usefixtures("_either_way")
 def test_one_job_gives_the_trials_of_optuna_itself(optimize):
     def objective(trial):
         x = trial.suggest_float("x", -5, 5)
@@ -84,6 +96,44 @@ def test_a_grid_and_a_trial_can_stop_the_study(optimize):
     assert study.user_attrs == {"by": (study.study_name, "MINIMIZE")}
 
 
+def test_a_slow_question_is_repeated_but_answered_once(optimize, monkeypatch):
+    heard, hear, calls = threading.Semaphore(0), switchboard.Switchboard._hear, []
+    monkeypatch.setattr(switchboard.Switchboard, "_hear", lambda *args: (hear(*args), heard.release()))
+
+    class Pruner(optuna.pruners.BasePruner):
+        def prune(self, study, trial):
+            calls.append(trial.number)
+            return len(calls) == 1 and all(heard.acquire(timeout=100) for _ in range(4))
+
+    def objective(trial):
+        with mock.patch("isthmus.ml._optuna.remote.REPEAT_SECONDS", 0.05):
+            return 10 * trial.should_prune() + trial.should_prune()
+
+    assert optimize(objective, 1, study=optuna.create_study(pruner=Pruner())).best_value == 10
+    assert calls == [0, 0]
+
+
+def test_a_trial_lends_its_slot_to_the_tasks_of_a_pruner(optimize):
+    with isthmus.Client(slots=1) as client:
+
+        class Pruner(optuna.pruners.BasePruner):
+            def prune(self, study, trial):
+                return client.submit(bool, 1).result(100)
+
+        study = optuna.create_study(pruner=Pruner())
+        assert optimize(lambda trial: trial.should_prune(), 1, study=study, client=client).best_value == 1
+
+
+def test_a_trial_that_has_outlived_its_study_gets_an_error(optimize, cluster):
+    def objective(trial):
+        trial.set_user_attr("copy", pickle.dumps(trial))
+        return 0
+
+    copy = optimize(objective, 1).best_trial.user_attrs["copy"]
+    with pytest.raises(RuntimeError, match="has ended"):
+        cluster.submit(lambda: pickle.loads(copy).should_prune()).result(100)
+
+
 def test_a_trial_can_be_passed_to_a_subtask(optimize):
     def objective(trial):
         return isthmus.current().submit(lambda copy: copy.suggest_int("n", 7, 7), trial).result()
@@ -127,6 +177,7 @@ def test_an_error_of_the_last_trial_is_raised(optimize, place):
 
 
 @pytest.mark.parametrize("backend", ["threading", "loky", "fork"])
+@pytest.mark.usefixtures("_either_way")
 def test_a_trial_works_in_the_threads_and_children_of_its_task(optimize, backend):
     def objective(trial):
         def report(step):

@@ -11,8 +11,9 @@ import struct
 from collections.abc import Generator, Sequence
 from typing import Final, TypeAlias
 
+from isthmus_bridge.base.peers import connect_to_own
+
 from ..._transport import segments as _segments
-from ..._transport.peers import connect_to_own
 from .units import Bytes, Reply, ReplyReader, whole_reply
 
 _READ_BYTES: Final = 64 << 10

@@ -6,7 +6,8 @@ import select
 import socket
 from typing import Any, Final
 
-from ..._transport.peers import connect_to_own
+from isthmus_bridge.base.peers import connect_to_own
+
 from ...future import Future
 from . import limits, records
 

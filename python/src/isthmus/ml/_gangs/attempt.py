@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import logging
+import threading
+import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
@@ -10,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import isthmus
 
 from .._crews import LOSSES, dismiss
+from .._nearby import Listener, Reply
 from .._output import show_output
 from . import limits
 from .network import Site
@@ -44,6 +47,11 @@ class Attempt:
         self._meeting: dict[int, tuple[Verb, bytes]] = {}
         self._results: dict[int, Any] = {}
         self._saver: int | None = None
+        #: The threads of the listener deal with requests too.
+        self._lock = threading.Lock()
+        self._replies: dict[int, Reply] = {}
+        self._are_all_nearby = False
+        self._listener: Listener | None = None
         #: The errors by rank, in the order in which they were seen.
         self.failures: dict[int, BaseException] = {}
 
@@ -61,6 +69,11 @@ class Attempt:
         for index, actor in enumerate(self._actors):
             self._open[actor.load(job, shared, saved.own[index] if saved.own else None)] = index
         self._wait_for_all()
+        name = f"isthmus.gang/{uuid.uuid4().hex}"
+        self._listener = Listener(name, self._hear_nearby)
+        self._open.update({actor.connect(name): index for index, actor in enumerate(self._actors)})
+        # All or none, because `run` would not see a call that a thread of the listener has made.
+        self._are_all_nearby = all(self._wait_for_all())
         # Only now, because a rank that has died cannot be reached either.
         if unreached:
             _log.warning("the ranks of a gang cannot connect to each other: %s", unreached[min(unreached)])
@@ -88,15 +101,17 @@ class Attempt:
     def run(self, options: Mapping[str, Any]) -> list[Any] | None:
         """The results by rank; None if there are `failures`."""
         for index, actor in enumerate(self._actors):
-            self._runs.append(actor.run.options(**options)())
+            self._runs.append(actor.run.options(**options)(are_all_nearby=self._are_all_nearby))
             self._open[self._runs[index]] = index
             self._open[actor.request()] = index
         while len(self._results) < len(self._actors):
-            for call in isthmus.wait(self._open, return_when=isthmus.FIRST_COMPLETED).done:
-                self._take(call, self._open.pop(call))
-            if self.failures:
-                return None
-            self._end_meeting()
+            done = isthmus.wait(self._open, return_when=isthmus.FIRST_COMPLETED).done
+            with self._lock:
+                for call in done:
+                    self._take(call, self._open.pop(call))
+                if self.failures:
+                    return None
+                self._end_meeting()
         return [self._results[index] for index in range(len(self._actors))]
 
     def _take(self, call: Future[Any], index: int) -> None:
@@ -112,13 +127,28 @@ class Attempt:
                 self.failures[index] = error
         elif call is self._runs[index]:
             self._results[index] = value
-        elif value is not None and value[0] == "save":
-            self._save(index, value[1])
         elif value is not None:
-            self._meeting[index] = value
+            self._hear(index, *value)
+
+    def _hear_nearby(self, request: tuple[int, Verb, bytes], reply: Reply) -> None:
+        with self._lock:
+            # After a failure, the checkpoints belong to the next attempt.
+            if not self.failures:
+                self._replies[request[0]] = reply
+                self._hear(*request)
+                self._end_meeting()
+
+    def _hear(self, index: int, verb: Verb, data: bytes) -> None:
+        if verb == "save":
+            self._save(index, data)
+        else:
+            self._meeting[index] = verb, data
 
     def _answer(self, index: int, answer: object) -> None:
-        self._open[self._actors[index].request(answer)] = index
+        if self._are_all_nearby:
+            self._replies[index](answer)
+        else:
+            self._open[self._actors[index].request(answer)] = index
 
     def _save(self, index: int, data: bytes) -> None:
         if self._saver not in (None, index):
@@ -145,7 +175,8 @@ class Attempt:
         elif "save_own" in verbs:
             self._checkpoints.own = [meeting[index][1] for index in sorted(meeting)]
         elif "exchange" in verbs:
-            answer = self._client.put([meeting[index][1] for index in sorted(meeting)])
+            values = [meeting[index][1] for index in sorted(meeting)]
+            answer = values if self._are_all_nearby else self._client.put(values)
         for index in meeting:
             self._answer(index, answer)
         meeting.clear()
@@ -167,4 +198,8 @@ class Attempt:
     def stop(self) -> None:
         """End all ranks. Their processes are not used again, whatever a library has left in them."""
         have_finished = len(self._results) == len(self._actors)
-        dismiss(self._client, self._actors, self._open, have_finished=have_finished)
+        try:
+            dismiss(self._client, self._actors, self._open, have_finished=have_finished)
+        finally:
+            if self._listener is not None:
+                self._listener.close()

@@ -1,6 +1,7 @@
 """The actor of a rank. One call runs the user's function, and a second one beside it fetches its requests.
 
-So a rank needs no client and no key, and it does not lend its slot while it waits for the others.
+So a rank needs no client and no key, and it does not lend its slot while it waits for the others. If all
+ranks are on the client's machine, they send their requests over a socket instead.
 """
 
 from __future__ import annotations
@@ -11,11 +12,13 @@ import os
 import socket
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from queue import SimpleQueue
 from typing import Any, Final
 
 import isthmus
 
+from .._nearby import Caller
 from . import limits, network, ports, torch_store
 from .rank import Place, Rank, Verb
 
@@ -34,6 +37,7 @@ class GangMember:
         self._requests: SimpleQueue[tuple[Verb, bytes] | Exception | None] = SimpleQueue()
         self._answers: SimpleQueue[Any] = SimpleQueue()
         self._asking = threading.Lock()
+        self._caller: Caller | None = None
         self._process = os.getpid()
         self._probed: socket.socket | None = None
         #: Why ranks cannot be reached from another machine, by their numbers.
@@ -105,8 +109,16 @@ class GangMember:
         rank = Rank(self._place, self._ask, shared, own, self._unreached)
         self._function = lambda: function(rank, *args, **kwargs)
 
-    def run(self) -> Any:
+    def connect(self, listener: str) -> bool:
+        """Whether it has reached the client's socket."""
+        with suppress(ConnectionError):
+            self._caller = Caller(listener)
+        return self._caller is not None
+
+    def run(self, *, are_all_nearby: bool) -> Any:
         """The result of the function."""
+        if not are_all_nearby:
+            self._caller = None
         try:
             result = self._function()
             result = asyncio.run(result) if inspect.iscoroutine(result) else result
@@ -138,8 +150,11 @@ class GangMember:
         if os.getpid() != self._process:
             raise RuntimeError(f"rank.{verb} works only in the rank's own process, not in a forked child")
         with self._asking:
-            self._requests.put((verb, data))
-            answer = self._answers.get()
+            if self._caller is not None:
+                answer = self._caller.ask((self._place.number, verb, data))
+            else:
+                self._requests.put((verb, data))
+                answer = self._answers.get()
         if isinstance(answer, RuntimeError):
             raise answer
         return answer

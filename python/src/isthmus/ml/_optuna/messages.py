@@ -1,8 +1,11 @@
-"""What a trial and its study say to each other, through topics.
+"""What a trial and its study say to each other, through topics or the socket of `_nearby`.
 
-A request is `[trial's number, topic of the reply, sequence number, pickle of a Question]`, and a reply is
-`[sequence number, pickle of (error, value)]`. The pickles are made here and not by the topic, which would
-drop one that cannot be loaded, and leave the other side waiting.
+A request is `[trial's number, name of the line, sequence number, pickle of a Question]`, and a reply is
+`[sequence number, pickle of (error, value)]`. A topic carries `[topic of the reply, request]`. The pickles
+are made here and not by the topic, which would drop one that cannot be loaded, and leave the other side
+waiting.
+
+A trial may send a request again. The study then repeats its reply, and does not make the call a second time.
 """
 
 from __future__ import annotations

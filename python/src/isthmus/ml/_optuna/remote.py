@@ -8,7 +8,7 @@ import threading
 import uuid
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import cache, partial
+from functools import cache
 from typing import Any, Final
 
 import optuna
@@ -16,11 +16,18 @@ import optuna
 import isthmus
 from isthmus_bridge.base import oldest
 
-from .messages import Question, Target, pack, pack_error, send_now, unpack
-from .unanswered import lookout
+from .._nearby import Caller
+from .messages import Question, Target, pack, send_now, unpack
 
 #: Attributes of a study that are not in its class. A trial gets copies of them.
 _OF_A_STUDY: Final = frozenset({"study_name", "sampler", "pruner"})
+#: After this long, a trial waits at the topic. There it lends its slot, which a sampler's tasks may need.
+NEARBY_SECONDS: Final = 0.1
+#: How often a trial that waits asks again, to learn whether its study is still there.
+REPEAT_SECONDS: Final = 2.0
+
+#: A thread keeps its connection from one trial to the next.
+_kept: Final = threading.local()
 
 
 def _client() -> isthmus.Client:
@@ -36,6 +43,16 @@ def _client_of_process(_: int, address: str) -> isthmus.Client:
     return isthmus.Client(address)
 
 
+def _ask_nearby(board: str, request: list[Any]) -> Any:
+    # After an error or an interrupt it is not put back, because its reply may still come.
+    key, caller = vars(_kept).pop("caller", (None, None))
+    if key != (os.getpid(), board):
+        caller = Caller(board, NEARBY_SECONDS)
+    reply = caller.ask(request)
+    _kept.caller = (os.getpid(), board), caller
+    return reply
+
+
 class Line:
     """The connection to a trial. Each attempt, and each copy in another process, has its own."""
 
@@ -47,8 +64,8 @@ class Line:
         self._pid = os.getpid()
         self._turn = threading.Lock()
         self._asked = 0
-        self._name = f"{self.board}/{uuid.uuid4().hex}"
-        self._ends: tuple[isthmus.Client, isthmus.Topic[Any], isthmus.Subscription[Any]] | None = None
+        self._name = uuid.uuid4().hex
+        self._ends: tuple[isthmus.Client, str, isthmus.Subscription[Any]] | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Line, (self.board, self.number)
@@ -59,29 +76,35 @@ class Line:
         if self._pid != os.getpid():
             self._begin()
         with self._turn:
-            if self._ends is None:
-                client = _client()
-                self._ends = client, client.topic(self.board), client.topic(self._name).subscribe("wait")
-            client, requests, replies = self._ends
             self._asked += 1
-            sent = requests.publish([self.number, self._name, self._asked, data])
-            send_now(client)
-            if not sent.result():
-                raise self._study_ended()
-            with lookout.calling(partial(self._look, client, self._asked)):
-                # An earlier question may have been interrupted before its answer.
-                answer = next(answer for asked, answer in replies if asked == self._asked)
+            request = [self.number, self._name, self._asked, data]
+            answer = None
+            with suppress(ConnectionError):
+                _, answer = _ask_nearby(self.board, request)
+            while answer is None:
+                answer = self._ask_by_topic(request)
         error, value = unpack(answer)
         if error is not None:
             raise error
         return value
 
-    def _look(self, client: isthmus.Client, asked: int) -> None:
-        if not client.topic(self.board).publish(None).result():
-            client.topic(self._name).publish([asked, pack_error(self._study_ended())])
-
-    def _study_ended(self) -> RuntimeError:
-        return RuntimeError(f"the call of optimize that has started trial {self.number} has ended")
+    def _ask_by_topic(self, request: list[Any]) -> bytes | None:
+        """None if the answer has not come in time."""
+        if self._ends is None:
+            client = _client()
+            # With a new name, the replies to a repeated question do not pile up.
+            topic = f"{self.board}/{uuid.uuid4().hex}"
+            self._ends = client, topic, client.topic(topic).subscribe("wait", REPEAT_SECONDS)
+        client, topic, replies = self._ends
+        sent = client.topic(self.board).publish([topic, request])
+        send_now(client)
+        if not sent.result():
+            raise RuntimeError(f"the call of optimize that has started trial {self.number} has ended")
+        # An earlier question may have been interrupted before its answer.
+        answer = next((answer for asked, answer in replies if asked == self._asked), None)
+        if answer is None:
+            self._ends = None
+        return answer
 
 
 class RemoteStudy(optuna.Study):

@@ -9,12 +9,14 @@ import uuid
 from collections.abc import Callable
 from concurrent.futures import CancelledError
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 import optuna
 
 import isthmus
 
+from .._nearby import Listener, Reply
 from .._output import show_output
 from .messages import pack, pack_error, send_now, unpack
 from .remote import run_trial
@@ -43,11 +45,13 @@ class Switchboard:
         )
 
     def __enter__(self) -> Switchboard:  # noqa: PYI034 - it has no subclasses
+        self._listener = Listener(self._name, self._hear)
         self._router.start()
         return self
 
     def __exit__(self, *_: object) -> None:
         self._objective = None
+        self._listener.close()
         with suppress(isthmus.ClusterError, RuntimeError):  # it has ended with the client
             self._requests.close()
 
@@ -88,30 +92,39 @@ class Switchboard:
 
     def _route(self) -> None:
         try:
-            # With None, a trial only looks whether anybody listens.
-            for request in filter(None, self._requests):
-                inbox = self._inboxes.get(request[0])
-                if inbox is None:
-                    self._refuse(request)
-                    continue
-                inbox.put(request)
-                if request[0] not in self._inboxes:
-                    self._refuse_the_rest(inbox)
+            for topic, request in self._requests:
+                self._hear(request, partial(self._publish, topic))
         except Exception as error:
             self._end(error)
 
+    def _publish(self, topic: str, reply: list[Any]) -> isthmus.Confirmation[int]:
+        sent: isthmus.Confirmation[int] = self._client.topic(topic).publish(reply)
+        send_now(self._client)
+        return sent
+
+    def _hear(self, request: list[Any], reply: Reply) -> None:
+        inbox = self._inboxes.get(request[0])
+        if inbox is None:
+            _refuse([*request, reply])
+            return
+        inbox.put([*request, reply])
+        if request[0] not in self._inboxes:
+            self._refuse_the_rest(inbox)
+
     def _serve(self, trial: optuna.Trial, inbox: queue.SimpleQueue[Any]) -> None:
         reporters: dict[Any, str] = {}
-        replies: dict[str, isthmus.Topic[Any]] = {}
+        # The last reply on each line.
+        replies: dict[str, list[Any]] = {}
         sent = None
         while isinstance(item := _next(inbox, sent), list):
-            _, line, asked, question = item
-            topic = replies.get(line) or replies.setdefault(line, self._client.topic(line))
+            _, line, asked, question, reply = item
             try:
-                sent = topic.publish([asked, pack((None, _answer(trial, question, line, reporters)))])
+                if line not in replies or replies[line][0] < asked:
+                    replies[line] = [asked, pack((None, _answer(trial, question, line, reporters)))]
+                sent = reply(replies[line])
             except Exception as error:
-                sent = topic.publish([asked, pack_error(error)])
-            send_now(self._client)
+                replies[line] = [asked, pack_error(error)]
+                sent = reply(replies[line])
         if isinstance(item, BaseException):
             raise item
 
@@ -119,11 +132,12 @@ class Switchboard:
         with suppress(queue.Empty, isthmus.ClusterError, RuntimeError):
             while True:
                 if isinstance(item := inbox.get_nowait(), list):
-                    self._refuse(item)
+                    _refuse(item)
 
-    def _refuse(self, request: list[Any]) -> None:
-        number, line, asked, _ = request
-        self._client.topic(line).publish([asked, pack_error(RuntimeError(f"trial {number} has ended"))])
+
+def _refuse(item: list[Any]) -> None:
+    number, _, asked, _, reply = item
+    reply([asked, pack_error(RuntimeError(f"trial {number} has ended"))])
 
 
 def _next(inbox: queue.SimpleQueue[Any], sent: isthmus.Confirmation[int] | None) -> Any:

@@ -7,6 +7,8 @@ import socket
 import struct
 from typing import Final
 
+__all__ = ["connect_to_own", "is_own"]
+
 _CREDENTIALS: Final = struct.Struct("iII")
 #: All users that a user namespace does not map appear under this id.
 _UNMAPPED_USER: Final = 65534
@@ -20,6 +22,13 @@ def _sees_all_users() -> bool:
         return ranges.read().split() == [b"0", b"0", b"4294967295"]
 
 
+def is_own(connection: socket.socket) -> bool:
+    """Whether a process of this user is at the other end."""
+    credentials = connection.getsockopt(socket.SOL_SOCKET, _PEER_CREDENTIALS, _CREDENTIALS.size)
+    user: int = _CREDENTIALS.unpack(credentials)[1]
+    return user == os.geteuid() and (user != _UNMAPPED_USER or _sees_all_users())
+
+
 def connect_to_own(address: str | bytes, kind: int) -> socket.socket:
     """A socket that does not block. Raises `OSError` unless a process of this user listens there."""
     if not _PEER_CREDENTIALS:
@@ -28,10 +37,8 @@ def connect_to_own(address: str | bytes, kind: int) -> socket.socket:
     try:
         made.setblocking(False)
         made.connect(address)
-        credentials = made.getsockopt(socket.SOL_SOCKET, _PEER_CREDENTIALS, _CREDENTIALS.size)
-        user = _CREDENTIALS.unpack(credentials)[1]
-        if user != os.geteuid() or (user == _UNMAPPED_USER and not _sees_all_users()):
-            raise PermissionError(f"the node belongs to the user {user}")
+        if not is_own(made):
+            raise PermissionError("the node belongs to another user")
     except BaseException:
         made.close()
         raise

@@ -10,7 +10,7 @@ import struct
 
 import pytest
 
-from isthmus._transport import peers
+from isthmus_bridge.base import peers
 
 
 @pytest.mark.parametrize(("ranges", "is_own"), [(b"  0  0 4294967295\n", True), (b"65534 1000 1\n", False)])
