@@ -47,11 +47,11 @@ def unpack(
     its fields.
     Raises `NeutralError` for anything that `pack` would not have written.
     """
-    reader = _Unpacker(memoryview(data).cast("B"), dependency)
+    reader = _Unpacker(data, dependency)
     reader.origins = origins
-    value = reader.read(0)
-    if reader.offset != len(reader.data):
-        raise NeutralError(f"{len(reader.data) - reader.offset} bytes behind the end of a neutral value")
+    (value,) = reader.read(1, 0)
+    if reader.offset != reader.end:
+        raise NeutralError(f"{reader.end - reader.offset} bytes behind the end of a neutral value")
     if reader.problem is not None:
         raise NeutralError(f"value{_place(reader.problem, value, set()) or ''}: {reader.problem}")
     return value
@@ -79,6 +79,14 @@ def _actor(form: dict[Any, Any]) -> Any:
         return form
 
 
+def _decode_view(data: memoryview) -> str:
+    return str(data, "utf-8")
+
+
+def _not_text(start: int, error: UnicodeDecodeError) -> NeutralError:
+    return NeutralError(f"text at byte {start} of a neutral value is not UTF-8: {error}")
+
+
 _FIXED: dict[int, struct.Struct] = {
     0xCA: struct.Struct(">f"),
     0xCB: struct.Struct(">d"),
@@ -91,15 +99,19 @@ _FIXED: dict[int, struct.Struct] = {
     0xD2: struct.Struct(">i"),
     0xD3: struct.Struct(">q"),
 }
+#: The values that are only a marker.
+_CONSTANTS = {0xC0: None, 0xC2: False, 0xC3: True} | {number & 0xFF: number for number in range(-0x20, 0x80)}
 _LENGTHS = (struct.Struct(">B"), struct.Struct(">H"), struct.Struct(">I"))
 _CONTAINERS = frozenset((*range(0x80, 0xA0), *range(0xDC, 0xE0)))
 _FIXED_EXTENSIONS = {0xD4: 1, 0xD5: 2, 0xD6: 4, 0xD7: 8, 0xD8: 16}
 
 
 class _Unpacker:
-    def __init__(self, data: memoryview, dependency: Callable[[int], Any] | None) -> None:
-        self.data = data
-        self.end = len(data)
+    def __init__(self, data: bytes | bytearray | memoryview, dependency: Callable[[int], Any] | None) -> None:
+        self.data = memoryview(data).cast("B")
+        #: The same content. Short texts are sliced from bytes much faster than from a view.
+        self.source = data if type(data) is bytes else self.data
+        self.end = len(self.data)
         self.offset = 0
         self.problem: ValueError | None = None
         self.dependency = dependency
@@ -108,43 +120,65 @@ class _Unpacker:
     def take(self, count: int) -> memoryview:
         start = self.offset
         if count > self.end - start:
-            raise NeutralError(f"neutral value ends at byte {self.end}, {count} more wanted at {start}")
+            raise self.cut_off(start, count)
         self.offset = start + count
         return self.data[start : start + count]
+
+    def cut_off(self, start: int, count: int) -> NeutralError:
+        return NeutralError(f"neutral value ends at byte {self.end}, {count} more wanted at {start}")
 
     def length(self, size: int) -> int:
         form = _LENGTHS[size]
         return int(form.unpack(self.take(form.size))[0])
 
-    def read(self, depth: int) -> Any:
+    def read(self, count: int, depth: int) -> list[Any]:
+        """The next values. This loop decodes short scalars, because a call costs more than they do."""
+        data = self.source
+        decode: Callable[[Any], str] = bytes.decode if type(data) is bytes else _decode_view
+        end = self.end
         offset = self.offset
-        if offset >= self.end:
-            self.take(1)
-        marker = self.data[offset]
-        if NATIVE and marker in _CONTAINERS and (part := NATIVE.unpack_part(self.data, offset, depth)):
+        values: list[Any] = []
+        for _ in range(count):
+            if offset >= end:
+                raise self.cut_off(offset, 1)
+            marker = data[offset]
+            offset += 1
+            start = offset
+            if 0xA0 <= marker < 0xC0:
+                offset += marker - 0xA0
+                if offset > end:
+                    raise self.cut_off(start, offset - start)
+                try:
+                    values.append(decode(data[start:offset]))
+                except UnicodeDecodeError as error:
+                    raise _not_text(start, error) from None
+            elif marker in _CONSTANTS:
+                values.append(_CONSTANTS[marker])
+            elif marker in _FIXED:
+                form = _FIXED[marker]
+                offset += form.size
+                if offset > end:
+                    raise self.cut_off(start, form.size)
+                values += form.unpack_from(data, start)
+            else:
+                self.offset = offset
+                values.append(self.marked(marker, depth))
+                offset = self.offset
+        self.offset = offset
+        return values
+
+    def marked(self, marker: int, depth: int) -> Any:
+        if (
+            NATIVE
+            and marker in _CONTAINERS
+            and (part := NATIVE.unpack_part(self.data, self.offset - 1, depth))
+        ):
             value, self.offset = part
             return value
-        self.offset = offset + 1
-        if marker < 0x80:
-            return marker
-        if marker >= 0xE0:
-            return marker - 0x100
         if marker < 0x90:
             return self.mapping(marker & 0x0F, depth)
         if marker < 0xA0:
             return self.sequence(marker & 0x0F, depth)
-        if marker < 0xC0:
-            return self.text(marker & 0x1F)
-        return self.marked(marker, depth)
-
-    def marked(self, marker: int, depth: int) -> Any:
-        if marker in _FIXED:
-            form = _FIXED[marker]
-            return form.unpack(self.take(form.size))[0]
-        if marker == 0xC0:
-            return None
-        if marker in (0xC2, 0xC3):
-            return marker == 0xC3
         if 0xC4 <= marker <= 0xC6:
             return bytes(self.take(self.length(marker - 0xC4)))
         if 0xC7 <= marker <= 0xC9:
@@ -171,9 +205,9 @@ class _Unpacker:
     def text(self, count: int) -> str:
         start = self.offset
         try:
-            return str(self.take(count), "utf-8")
+            return _decode_view(self.take(count))
         except UnicodeDecodeError as error:
-            raise NeutralError(f"text at byte {start} of a neutral value is not UTF-8: {error}") from None
+            raise _not_text(start, error) from None
 
     def descend(self, depth: int) -> int:
         if depth >= NEUTRAL_DEPTH_MAX:
@@ -185,28 +219,26 @@ class _Unpacker:
         if count > len(self.data) - self.offset:
             raise NeutralError(f"a list of {count} elements in {len(self.data) - self.offset} bytes")
         if count < SHORT_LIST:
-            return [self.read(below) for _ in range(count)]
+            return self.read(count, below)
         values: list[Any] = []
         searches = neutral_runs.SearchPause()
         while (rest := count - len(values)) and self.offset < len(self.data):
             self.offset = neutral_runs.read_run(self.data, self.offset, rest, values)
             searches.found(rest - (count - len(values)))
-            for _ in range(min(searches.pause, count - len(values))):
-                values.append(self.read(below))  # noqa: PERF401 - what was read before an error is dropped
-        if len(values) < count:
-            values.append(self.read(below))
+            values += self.read(min(searches.pause, count - len(values)), below)
+        values += self.read(count - len(values), below)
         return values
 
     def mapping(self, count: int, depth: int) -> Any:
         below = self.descend(depth)
         if 2 * count > len(self.data) - self.offset:
             raise NeutralError(f"a map of {count} entries in {len(self.data) - self.offset} bytes")
+        parts = iter(self.read(2 * count, below))
         result: dict[Any, Any] = {}
-        for _ in range(count):
-            key = self.read(below)
+        for key in parts:
             if not isinstance(key, KEY_TYPES):
                 raise NeutralError(f"a map key of type {type(key).__name__} in a neutral value")
-            result[key] = self.read(below)
+            result[key] = next(parts)
         if count == 1 and key in neutral_tags.TAGS:
             try:
                 return neutral_tags.restored(result, origins=self.origins)

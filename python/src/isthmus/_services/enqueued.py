@@ -117,11 +117,15 @@ class JobDetails:
 
 
 def status_of(told: dict[str, Any]) -> JobStatus:
-    known = {name: told[name] for name in JobStatus.__dataclass_fields__ if name in told}
+    # Made as unpickling does, because the constructor of a frozen dataclass makes a call for each field.
+    status = object.__new__(JobStatus)
+    known = vars(status)
+    for name in JobStatus.__dataclass_fields__:
+        known[name] = told[name]
     for name in ("enqueued", "due", "ended"):
         if known[name] is not None:
-            known[name] = EPOCH + timedelta(microseconds=known[name])
-    return JobStatus(**known)
+            known[name] = EPOCH + timedelta.resolution * known[name]
+    return status
 
 
 class Job(Handle, Generic[T]):
