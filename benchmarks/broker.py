@@ -12,6 +12,7 @@ import contextlib
 import itertools
 import multiprocessing
 import os
+import pickle
 import statistics
 import subprocess
 import sys
@@ -28,6 +29,7 @@ from .rows import Row
 from .soak.cluster import COMMAND, REDIS, Processes, wait_for
 
 BODY = bytes(range(100))
+RECORD = {"id": 1234, "name": "user 1234", "score": 0.75, "tags": ["new", "paid"]}
 BATCH = 1_000
 #: The backlog while memory is measured.
 BACKLOG = 10_000
@@ -36,6 +38,7 @@ CONTESTS = {
     "single": ("messages, one at a time on both sides", "messages/s", "Redis Streams"),
     "batches": (f"messages, in batches of {BATCH:,} on both sides", "messages/s", "Redis Streams"),
     "durable": ("messages, one at a time, with a journal", "messages/s", "Celery"),
+    "cycle": ("`put`, `get` and `ack` of a small dict in one process", "messages/s", "Redis Streams"),
     "lock": ("`with` an uncontended lock", "blocks/s", "`distributed.Lock`"),
 }
 SECTIONS = (*CONTESTS, "memory")
@@ -175,6 +178,34 @@ def rate(producer: Side, consumer: Side, address: str, count: int) -> float:
     return float(count / (max(stops) - min(starts)))
 
 
+def cycle_rate(address: str, count: int) -> float:
+    """Messages per second if each is taken and acknowledged before the next one is put."""
+    with isthmus.Client(address) as client:
+        jobs = client.queue("jobs")
+        began = time.perf_counter()
+        for _ in range(count):
+            jobs.put(RECORD)
+            message = jobs.get()
+            assert message.value == RECORD
+            last = message.ack()
+        last.result()
+        return count / (time.perf_counter() - began)
+
+
+def stream_cycle_rate(socket: str, count: int) -> float:
+    """The same with a stream of pickles."""
+    server = _redis(socket)
+    server.delete("jobs")
+    server.xgroup_create("jobs", "group", mkstream=True)
+    began = time.perf_counter()
+    for _ in range(count):
+        server.xadd("jobs", {"value": pickle.dumps(RECORD)})
+        [[_, [(number, fields)]]] = server.xreadgroup("group", "consumer", {"jobs": ">"}, count=1)
+        assert pickle.loads(fields[b"value"]) == RECORD
+        server.xack("jobs", "group", number)
+    return count / (time.perf_counter() - began)
+
+
 def lock_rate(lock: Any, count: int) -> float:
     """Uncontended `with` blocks per second."""
     began = time.perf_counter()
@@ -285,6 +316,10 @@ def measure(section: str, processes: Processes, turns: int, scale: float) -> lis
         return memory(address, processes.running[section].pid, scaled(1_000_000))
     if section == "lock":
         return [_locks(address, turns, scaled(10_000), scaled(1_000))]
+    if section == "cycle":
+        count = scaled(5_000)
+        sides = partial(cycle_rate, address, count), partial(stream_cycle_rate, socket, count)
+        return [in_turns(section, turns, *sides)]
     ours = transfers(put_each, ack_each, address, 100_000)
     if section == "batches":
         ours = transfers(put_batches, ack_batches, address, 500_000)

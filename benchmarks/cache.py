@@ -1,4 +1,4 @@
-"""`python -m benchmarks.cache`: the cache beside `redis-py` on a local Redis, both from inside a task.
+"""`python -m benchmarks.cache`: the cache beside `redis-py` on a local Redis, from a task and from a client.
 
 The peers take turns, because the speed of a machine changes. Both are reached over Unix sockets.
 """
@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import itertools
+import pickle
 import socket
 import statistics
 import sys
@@ -25,6 +26,7 @@ from .soak.cluster import COMMAND, REDIS, Processes, wait_for
 VALUE = bytes(100)
 ARRAY_ELEMENTS = 1_250_000
 TURNS = 5
+RECORDS = 1_000
 
 
 def microseconds(*calls: Callable[[], object]) -> list[float]:
@@ -90,6 +92,31 @@ def by_size(small: Any, large: Any) -> list[float]:
     return microseconds(filled(large, 1_000_000), filled(small, 100_000))
 
 
+def many_records(cache: Any, path: str) -> list[Row]:
+    """In the client, which has no compiled codec. Redis gets pickles, with `MSET` and `MGET`."""
+    server = connect(path)
+    records = {
+        f"user:{number}": {
+            "id": number,
+            "name": f"user {number}",
+            "score": number / 3,
+            "tags": ["new", "paid"],
+        }
+        for number in range(RECORDS)
+    }
+    keys = list(records)
+    times = microseconds(
+        lambda: cache.put_many(records),
+        lambda: server.mset({key: pickle.dumps(record) for key, record in records.items()}),
+        lambda: cache.get_many(keys),
+        lambda: dict(zip(keys, map(pickle.loads, server.mget(keys)), strict=True)),
+    )
+    return [
+        Row(f"`{method}` of {RECORDS:,} small dicts, in a client", ours, "µs", "Redis", theirs)
+        for method, ours, theirs in zip(("put_many", "get_many"), times[::2], times[1::2], strict=True)
+    ]
+
+
 def start_redis(processes: Processes, name: str, *options: str) -> tuple[str, str]:
     """Returns the path of its socket, and its port."""
     with socket.create_server(("127.0.0.1", 0)) as free:
@@ -119,6 +146,8 @@ def measure(processes: Processes) -> None:
     start_worker(processes, "first", address)
     with isthmus.Client(address) as client:
         show("`put`, one worker", partial(put, waits=False), client.cache("alone"))
+        for row in many_records(client.cache("records"), path):
+            row.report()
         sizes = [client.cache(name) for name in ("small", "large")]
         large, small = client.submit(by_size, *sizes).result()
         for cache in sizes:

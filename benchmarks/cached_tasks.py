@@ -1,4 +1,4 @@
-"""`python -m benchmarks.cached_tasks`: a hit of a cached task beside an empty task.
+"""`python -m benchmarks.cached_tasks`: cached tasks beside an empty task, and beside diskcache.
 
 The cases take turns, because the speed of the machine changes. A repeated call is answered in the client; a
 call that this client has not seen before, like every call with a directory, is a task that looks it up.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import gc
+import itertools
 import statistics
 import tempfile
 import time
@@ -20,6 +21,7 @@ from .rows import Row
 from .work import nothing
 
 KEYS = 2_000
+NEW_KEYS = 300
 
 
 def one_by_one(view: Client | TaskView, arguments: Sequence[Any]) -> None:
@@ -30,6 +32,31 @@ def one_by_one(view: Client | TaskView, arguments: Sequence[Any]) -> None:
 def all_at_once(view: Client | TaskView, arguments: Sequence[Any]) -> None:
     for future in [view.submit(nothing, argument) for argument in arguments]:
         future.result()
+
+
+def square(number: int) -> dict[str, int]:
+    return {"number": number, "square": number * number}
+
+
+def beside_diskcache(cached: TaskView, folder: str, rounds: int) -> None:
+    """Each round calls a function of the script with new arguments, and then with the same ones again."""
+    import diskcache
+
+    times: dict[tuple[str, str], list[float]] = {}
+    with diskcache.Cache(folder) as store:
+        calls = {
+            "Isthmus": lambda number: cached.submit(square, number).result(),
+            "diskcache": store.memoize()(square),
+        }
+        for start in range(0, rounds * NEW_KEYS, NEW_KEYS):
+            for (name, call), what in itertools.product(calls.items(), ("miss", "hit")):
+                started = time.perf_counter()
+                for number in range(start, start + NEW_KEYS):
+                    call(number)
+                times.setdefault((name, what), []).append((time.perf_counter() - started) / NEW_KEYS)
+    for what, title in ("miss", "miss, one by one"), ("hit", "hit after the client's own miss, one by one"):
+        ours, theirs = (1e6 * statistics.median(times[name, what]) for name in calls)
+        Row(title, ours, "µs", "diskcache", theirs).report()
 
 
 def main() -> None:
@@ -58,6 +85,7 @@ def main() -> None:
                         started = time.perf_counter()
                         way(used, range(KEYS))
                         times.setdefault((name, way), []).append((time.perf_counter() - started) / KEYS)
+        beside_diskcache(cached, f"{folder}/diskcache", rounds)
     for way, manner in zip(ways, ("one by one", f"{KEYS:,} at once"), strict=True):
         empty, *hits = (1e6 * statistics.median(times[name, way]) for name in cases)
         for name, hit in zip(list(cases)[1:], hits, strict=True):

@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
+import dataclasses
+import itertools
 import json
+import sqlite3
+import statistics
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+import timeit
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 from pathlib import Path
 
 import isthmus
@@ -22,6 +29,7 @@ from .rows import Row
 PATIENCE = 900
 LOOK_SECONDS = 0.2
 IDLE_SECONDS = 2
+LISTED = 10_000
 
 
 def beside(client: isthmus.Client, work: Callable[[], object]) -> tuple[float, float]:
@@ -53,6 +61,32 @@ def await_ends(client: isthmus.Client) -> None:
         time.sleep(LOOK_SECONDS)
 
 
+def beside_sqlite(selection: isthmus.JobSelection, path: Path) -> Row:
+    """The peer reads the same fields into plain dataclasses, and leaves the times as numbers."""
+
+    def ours() -> list[isthmus.JobStatus]:
+        return list(itertools.islice(selection, LISTED))
+
+    def theirs() -> list[object]:
+        return [record(*row) for row in table.execute("select * from jobs order by rowid desc")]
+
+    names = [field.name for field in dataclasses.fields(isthmus.JobStatus)]
+    record = dataclasses.make_dataclass("Record", names)
+    rows = [
+        [one.timestamp() if isinstance(one, datetime) else one for one in vars(job).values()]
+        for job in ours()
+    ]
+    with contextlib.closing(sqlite3.connect(path)) as table:
+        table.execute(f"create table jobs ({', '.join(f'[{name}]' for name in names)})")
+        table.executemany(f"insert into jobs values ({', '.join('?' * len(names))})", rows)
+        table.commit()
+        samples = [
+            [timeit.timeit(side, "gc.enable()", number=1) for side in (ours, theirs)] for _ in range(5)
+        ]
+    own, peer = (1e3 * statistics.median(times) for times in zip(*samples, strict=True))
+    return Row(f"listing {len(rows):,} jobs, with no task beside it", own, "ms", "SQLite", peer)
+
+
 def measure(address: str, count: int, database: Path) -> None:
     def invoice(order: int) -> int:
         return database.stat().st_size + order
@@ -63,6 +97,7 @@ def measure(address: str, count: int, database: Path) -> None:
         await_ends(operator)
         database.touch()
         failed = operator.find_jobs("failed")
+        beside_sqlite(failed, database.with_name("jobs.sqlite")).report()
 
         def list_all() -> None:
             if sum(1 for _ in failed) != count:

@@ -72,11 +72,11 @@ PARTS = [
         190,
         ["benchmarks.serving http --turns 15", "benchmarks.serving overload overload-sleeping"],
     ),
-    Part("cache", "The cache", 40, ["benchmarks.cache"]),
+    Part("cache", "The cache", 45, ["benchmarks.cache"]),
     Part(
         "cached_tasks",
         "Cached tasks",
-        12,
+        15,
         ["benchmarks.cached_tasks --rounds 3"],
         ["benchmarks.cached_tasks"],
     ),
@@ -85,7 +85,7 @@ PARTS = [
         "Queues and locks",
         60,
         [
-            "benchmarks.broker --only single,batches,durable,lock --scale 0.3",
+            "benchmarks.broker --only single,batches,durable,cycle,lock --scale 0.3",
             "benchmarks.broker --only memory",
         ],
         ["benchmarks.broker"],
