@@ -22,6 +22,7 @@ from .work import nothing
 
 KEYS = 2_000
 NEW_KEYS = 300
+PASSES = ("miss", "first hit", "second hit")
 
 
 def one_by_one(view: Client | TaskView, arguments: Sequence[Any]) -> None:
@@ -39,7 +40,7 @@ def square(number: int) -> dict[str, int]:
 
 
 def beside_diskcache(cached: TaskView, folder: str, rounds: int) -> None:
-    """Each round calls a function of the script with new arguments, and then with the same ones again."""
+    """Each round calls a function of the script with new arguments, and then twice with the same ones."""
     import diskcache
 
     times: dict[tuple[str, str], list[float]] = {}
@@ -49,14 +50,14 @@ def beside_diskcache(cached: TaskView, folder: str, rounds: int) -> None:
             "diskcache": store.memoize()(square),
         }
         for start in range(0, rounds * NEW_KEYS, NEW_KEYS):
-            for (name, call), what in itertools.product(calls.items(), ("miss", "hit")):
+            for (name, call), what in itertools.product(calls.items(), PASSES):
                 started = time.perf_counter()
                 for number in range(start, start + NEW_KEYS):
                     call(number)
                 times.setdefault((name, what), []).append((time.perf_counter() - started) / NEW_KEYS)
-    for what, title in ("miss", "miss, one by one"), ("hit", "hit after the client's own miss, one by one"):
+    for what in PASSES:
         ours, theirs = (1e6 * statistics.median(times[name, what]) for name in calls)
-        Row(title, ours, "µs", "diskcache", theirs).report()
+        Row(f"{what} with a dict, one by one", ours, "µs", "diskcache", theirs).report()
 
 
 def main() -> None:

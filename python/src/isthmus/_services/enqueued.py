@@ -117,15 +117,11 @@ class JobDetails:
 
 
 def status_of(told: dict[str, Any]) -> JobStatus:
-    # Made as unpickling does, because the constructor of a frozen dataclass makes a call for each field.
-    status = object.__new__(JobStatus)
-    known = vars(status)
-    for name in JobStatus.__dataclass_fields__:
-        known[name] = told[name]
+    known = {name: told[name] for name in JobStatus.__dataclass_fields__ if name in told}
     for name in ("enqueued", "due", "ended"):
         if known[name] is not None:
-            known[name] = EPOCH + timedelta.resolution * known[name]
-    return status
+            known[name] = EPOCH + timedelta(microseconds=known[name])
+    return JobStatus(**known)
 
 
 class Job(Handle, Generic[T]):
