@@ -14,7 +14,7 @@ from unittest import mock
 
 import pytest
 
-from isthmus_bridge.pickles import by_value, namespaces
+from isthmus_bridge.pickles import assignments, by_value, namespaces
 from isthmus_bridge.pickles.marks import mark
 from isthmus_bridge.tasks.calls import PICKLE, Functions, load_arguments
 from isthmus_bridge.tasks.setup import Setups
@@ -57,7 +57,7 @@ class Program:
 
     def call(self, function: str | int, *args: Any) -> Any:
         number = self.define(function) if isinstance(function, str) else function
-        if namespaces.has_assigned():
+        if namespaces.has_assigned() and not assignments.undo():
             assert self.functions.start_over()
         return self.functions.load(self.session, number)(*args)
 

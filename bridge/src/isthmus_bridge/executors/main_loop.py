@@ -38,7 +38,7 @@ from isthmus_bridge.executors.work import (
     THREAD_HOST,
     Work,
 )
-from isthmus_bridge.pickles.namespaces import constants, has_assigned, loading
+from isthmus_bridge.pickles.namespaces import has_assigned, loading, sent_data
 from isthmus_bridge.runtime import finalization, guests, imports, output, task_end
 from isthmus_bridge.runtime.shipping.sessions import tenants
 from isthmus_bridge.tasks import calls, endings, results
@@ -130,8 +130,8 @@ class Executor:
         rest: Any
         while True:
             work = payload = rest = call = args = kwargs = value = None
-            if constants and self._actor_of is None and has_assigned() and not self._functions.start_over():
-                self._leave(finalization.ENDING + "a task has assigned to a global number or string")
+            if sent_data and not self._undo_assignments() and not self._functions.start_over():
+                self._leave(finalization.ENDING + "a task has assigned to a global")
             work = next_work()
             if work is None:
                 return
@@ -193,6 +193,16 @@ class Executor:
                 raise
             except BaseException as error:
                 self._fail(error)
+
+    def _undo_assignments(self) -> bool:
+        """End what a task has assigned to globals and classes. False: its other changes must end too."""
+        # An inner task shares them with the one that waits for it.
+        if self._actor_of is not None or cancellation.inner or not has_assigned():
+            return True
+        # It needs cloudpickle, whose import takes time.
+        from isthmus_bridge.pickles import assignments
+
+        return assignments.undo()
 
     def _call_plain(self, session: int, function: int, payload: Any) -> bool:
         """Run a call of Swift in few steps. Returns false, with no effect, if it is not plain."""
@@ -376,6 +386,9 @@ class Executor:
             value = coroutines.run(value)
         if task_end.actions:
             task_end.run("returned")
+        if sent_data:
+            # The result takes its classes to other executors.
+            self._undo_assignments()
         _, _, detail, parts = endings.of_value(value, call, codec)
         del value
         self._flush()

@@ -1,8 +1,7 @@
 """Manages attributes of classes that were sent by value, and of enumeration members.
 
-They are handled by name, like globals (see `namespaces`). Values set by a task are kept, changes made by the
-client have precedence, and before a function is called again, it gets the values of the time of its
-submission.
+They are handled by name, like globals (see `namespaces`). Changes made by the client have precedence, and
+before a function is called again, it gets the values of the time of its submission.
 """
 
 from __future__ import annotations
@@ -14,12 +13,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
 from isthmus_bridge.pickles.marks import Same, data_mark, leaf_mark, mark
-from isthmus_bridge.pickles.namespaces import ABSENT, class_spaces, loading, when_forgotten
+from isthmus_bridge.pickles.namespaces import ABSENT, UNSENT, class_spaces, loading, sent_data, when_forgotten
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["fill"]
+__all__ = ["fill", "shallow_mark"]
 
 #: Special names that no attribute can have: the bases of a class, and the set of its attributes.
 _BASES: Final = "<bases>"
@@ -32,7 +31,7 @@ class _Attributes:
     __slots__ = ("_owner", "given")
 
     def __init__(self, owner: type) -> None:
-        self._owner = weakref.ref(owner)
+        self._owner = weakref.ref(owner, functools.partial(sent_data.pop, self))
         self.given: dict[str, object] = {}
 
     @property
@@ -95,7 +94,8 @@ def _forget_session(session: int) -> None:
     for space in list(class_spaces.values()):
         for name, given in space.given.items():
             if type(given) is tuple and given[0] == session:
-                space.given[name] = object()
+                space.given[name] = UNSENT
+                sent_data.pop(space, None)
 
 
 when_forgotten.append(_forget_session)
@@ -106,10 +106,15 @@ def fill(
     attributes: dict[str, Any],
     members: dict[str, dict[str, Any]],
     bases: tuple[type, ...] | None,
+    tokens: dict[str, int] | None = None,
     *,
     is_new: bool,
 ) -> None:
-    """Set the received attributes of a class, and delete those that were received before but not now."""
+    """Set the received attributes of a class, and delete those that were received before but not now.
+
+    `tokens` has the numbers of mutable objects; see `identities`.
+    """
+    tokens = tokens or {}
     values = {} if bases is None else {_BASES: bases}
     values |= attributes
     values |= {f"{member}.{name}": value for member, own in members.items() for name, value in own.items()}
@@ -119,7 +124,8 @@ def fill(
     names, session = frozenset(values), loading.session
     if session is None:
         space.put(_NAMES, names)
-        space.given = dict.fromkeys((*names, _NAMES), object())
+        space.given = dict.fromkeys((*names, _NAMES), UNSENT)
+        sent_data.pop(space, None)
         _set(kind, values)
         return
     marks: dict[str, object] = {_NAMES: names}
@@ -128,24 +134,32 @@ def fill(
         quick = _quick_mark(value)
         if quick is not None and type(value) not in _METHODS:
             marks[name] = quick
-        is_given = quick is not None and space.given.get(name) == (session, quick)
+        is_given = quick is not None and space.given.get(name) == (session, tokens.get(name), quick)
         if is_new or not is_given or _get(kind, name) is ABSENT:
             changed[name] = value
             loading.early.append((space, name))
     # Instances in the same pickle may need them immediately.
     _set(kind, changed)
-    loading.found.append((space, {_NAMES: names, **values}, functools.partial(_final_mark, session, marks)))
+    final_mark = functools.partial(_final_mark, session, tokens, marks)
+    loading.found.append((space, {_NAMES: names, **values}, final_mark))
 
 
-def _final_mark(session: int, marks: dict[str, object], name: str, value: Any) -> object:
+def _final_mark(
+    session: int, tokens: dict[str, int], marks: dict[str, object], name: str, value: Any
+) -> object:
     """The final mark of an attribute.
 
     Marks differ between sessions, because tasks may have changed the class.
     """
     if name in marks:
-        return session, marks[name]
+        return session, tokens.get(name), marks[name]
     found = _method_mark(value) if type(value) in _METHODS else mark(value)
-    return session, object() if found is None else found
+    return session, tokens.get(name), object() if found is None else found
+
+
+def shallow_mark(value: Any) -> object | None:
+    """The mark of a method, or of a value that contains no others. None for other values."""
+    return _method_mark(value) if type(value) in _METHODS else leaf_mark(value)
 
 
 def _quick_mark(value: Any) -> object | None:

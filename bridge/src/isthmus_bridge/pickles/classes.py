@@ -15,6 +15,7 @@ from __future__ import annotations
 import abc
 import contextlib
 import os
+import sys
 import threading
 import types
 from collections import OrderedDict
@@ -22,7 +23,8 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
-from isthmus_bridge.pickles import lazy_annotations, per_process, script_classes
+from isthmus_bridge.pickles import identities, lazy_annotations, per_process, script_classes
+from isthmus_bridge.pickles.namespaces import dropped, is_data, loading
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -34,8 +36,8 @@ _TYPED_DICT = "_TypedDictMeta"
 _HEAP_TYPE = 1 << 9
 """The flag of a class that was created at run time and can be changed."""
 
-_State = tuple[dict[str, Any], dict[str, dict[str, Any]], "tuple[type, ...] | None"]
-"""The attributes of the class, those of the members of an enumeration, and the bases."""
+_State = tuple[Any, ...]
+"""The arguments of `attributes.fill` after the class. Stored pickles may lack the last one."""
 
 _making = threading.Lock()
 _tracking = CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_LOCK
@@ -72,6 +74,14 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
     # The type of a dict marks a class that is not its owner's. Stored pickles have this form.
     marked = dict if is_owner else OrderedDict
     identity = CLOUDPICKLE.get_or_create_tracker_id(kind)
+
+    def tokens(attributes: dict[str, Any]) -> dict[str, int]:
+        if not is_owner:
+            return {}
+        data = {name: one for name, one in vars(kind).items() if name in attributes and is_data(name, one)}
+        # A function may define any number of classes, so they are told apart only by their names.
+        return identities.numbers_of(f"{kind.__module__}:{kind.__qualname__}", data)
+
     if issubclass(kind, Enum):
         members = kind.__members__
         state, _ = CLOUDPICKLE.enum_getstate(kind)
@@ -81,11 +91,12 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
         values = {name: member.value for name, member in members.items()}
         made = kind.__bases__, kind.__name__, kind.__qualname__, marked(values), kind.__module__, identity
         own = {name: _own_attributes(member) for name, member in members.items()}
-        return _make_enum, made, (state, own, None), None, None, setter
+        return _make_enum, made, (state, own, None, tokens(state)), None, None, setter
     if not _needs_no_metaclass_call(type(kind)):
         arguments = CLOUDPICKLE.class_getnewargs(kind)
         arguments = (*arguments[:3], marked(arguments[3]), *arguments[4:])
-        return _make_by_metaclass, arguments, (_attributes(kind), {}, None), None, None, setter
+        state = _attributes(kind)
+        return _make_by_metaclass, arguments, (state, {}, None, tokens(state)), None, None, setter
     state = _attributes(kind)
     head: dict[str, Any] = {"__qualname__": kind.__qualname__}
     for name in ("__module__", "__slots__", "__orig_bases__"):
@@ -98,7 +109,7 @@ def reduced(kind: type, *, is_owner: bool) -> tuple[Any, ...]:
             del state[name]
     state.pop("__slots__", None)
     arguments = (type(kind), kind.__name__, kind.__bases__, marked(head), identity)
-    return _make, arguments, (state, {}, kind.__bases__), None, None, setter
+    return _make, arguments, (state, {}, kind.__bases__, tokens(state)), None, None, setter
 
 
 def _attributes(kind: type) -> dict[str, Any]:
@@ -164,13 +175,16 @@ def _known(identity: str, marked: dict[str, Any]) -> Any:
         tracked = CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_ID.get(identity)
     if tracked is None and type(marked) is OrderedDict:
         script_classes.warn_if_changed(identity)
+    if tracked in dropped:
+        _unfilled.add(id(tracked))
     return tracked
 
 
 def received(identity: str) -> Any:
     """The class that a result with this identity would use unchanged. None if only its pickle can tell."""
     tracked = CLOUDPICKLE.DYNAMIC_CLASS_TRACKER_BY_ID.get(identity)
-    return None if id(tracked) in _unfilled or script_classes.counterpart(identity) is not None else tracked
+    needs_attributes = id(tracked) in _unfilled or tracked in dropped
+    return None if needs_attributes or script_classes.counterpart(identity) is not None else tracked
 
 
 def _has_members(kind: type[Enum], members: dict[str, Any]) -> bool:
@@ -238,6 +252,7 @@ def _set_attributes(kind: Any, state: _State) -> None:
 
     is_new = id(kind) in _unfilled
     _unfilled.discard(id(kind))
+    dropped.discard(kind)
     fill(kind, *state, is_new=is_new)
 
 
@@ -245,3 +260,8 @@ def _fill_new(kind: Any, state: _State) -> None:
     """Like `_fill`, but only if the class is new in this process."""
     if id(kind) in _unfilled:
         _set_attributes(kind, state)
+        if loading.session is None and "_isthmus" in sys.modules:
+            # Like `attributes`, this needs cloudpickle.
+            from isthmus_bridge.pickles.assignments import adopt
+
+            adopt(kind)

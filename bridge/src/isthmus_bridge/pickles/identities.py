@@ -56,7 +56,7 @@ def space_of(function: types.FunctionType) -> str | int:
 
 
 def numbers_of(space: str | int, values: dict[str, Any]) -> dict[str, int]:
-    """The numbers of mutable globals of a module. Globals without a module are rarely assigned again."""
+    """The numbers of mutable values of a module or class. Other globals are rarely assigned again."""
     if isinstance(space, int):
         return {}
     return {

@@ -110,7 +110,7 @@ def with_classes(function: Any, classes: Classes) -> Any:
     """The function of a definition that has the classes of its arguments too. Called during unpickling."""
     if namespaces.loading.session is not None:
         # Only what a function has captured lives as long as its definition.
-        namespaces.loading.found.append((namespaces.Namespace({}), {"classes": classes}, lambda *_: True))
+        namespaces.loading.found.append((namespaces.Namespace({}), {"__classes__": classes}, lambda *_: True))
     return function
 
 

@@ -1,8 +1,8 @@
 """Manages the globals of functions that were sent by value, for each session of an executor.
 
 cloudpickle gives each pickle its own namespace. Here, the functions of one client module, such as `__main__`,
-share a namespace, as in a child process of `ProcessPoolExecutor`. If an initializer or a task sets a name
-with `global`, or fills a dict, later tasks see this. The same applies to functions whose globals do not
+share a namespace, as in a child process of `ProcessPoolExecutor`. If an initializer sets a name with
+`global`, or a task fills a dict, later tasks see this. The same applies to functions whose globals do not
 belong to a module, such as those of a console or of `exec` (see `identities`).
 
 A function is sent with the values that its globals had at the time of its submission, and with the names that
@@ -12,10 +12,8 @@ stores a mark of the value that the client sent last (see `marks`):
 - If the new value has the same mark, the client has not changed it, and the value in the executor stays.
 - If the mark differs, the client has changed or deleted the value, and this change is applied.
 
-Nothing shows that the client has assigned the same number or string again. So what a task assigns to such a
-name must not reach the next task. Other values may depend on it, as a list does on the flag that says it has
-been filled. Therefore all changes by tasks are dropped together, and the next task finds the values of a new
-executor; see `Functions.start_over`. Names that an initializer uses are exempt, because it runs only once.
+Nothing shows that the client has assigned the same object again. So what a task assigns to a name must not
+reach the next task; see `assignments`.
 
 If values of a function were replaced in the meantime, `tasks.calls.Functions` parks the function and restores
 the values before the next call. A function therefore always sees the values of its submission.
@@ -31,7 +29,6 @@ import gc
 import threading
 import types
 import weakref
-from operator import is_
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from isthmus_bridge.base.adapters import CLOUDPICKLE
@@ -43,18 +40,24 @@ if TYPE_CHECKING:
 
 __all__ = [
     "ABSENT",
+    "UNSENT",
     "Capture",
     "Namespace",
     "Space",
     "apply",
     "class_spaces",
-    "constants",
     "drop_changes",
+    "dropped",
     "forget_session",
     "has_assigned",
+    "is_data",
+    "is_pythons",
     "keep",
     "loading",
     "make_function",
+    "of_initializers",
+    "sent_data",
+    "spaces",
     "when_forgotten",
 ]
 
@@ -64,6 +67,8 @@ class _Absent:
 
 
 ABSENT: Final = _Absent()
+UNSENT: Final = object()
+"""The mark of a value that the next one from a client replaces, whatever that is."""
 
 
 class Space(Protocol):
@@ -199,13 +204,14 @@ _namespaces: dict[tuple[int, str | int], Namespace] = {}
 
 Globals without a module have a number instead of a name. They are ordered by their last use.
 """
-constants: Final[dict[Space, dict[str, Any]]] = {}
-"""The numbers and strings that clients have sent. None is not among them: it stands for a cache to fill."""
-_CONSTANT: Final = frozenset({bool, int, float, complex, str, bytes})
-_of_initializers: Final[dict[Space, set[str]]] = {}
+sent_data: Final[dict[Space, dict[str, Any]]] = {}
+"""The objects that names must have when a task begins; see `is_data`."""
+of_initializers: Final[dict[Space, set[str]]] = {}
+dropped: Final[weakref.WeakSet[type]] = weakref.WeakSet()
+"""Classes that may have changes by tasks, so that they get their attributes as if they were new."""
 class_spaces: Final[weakref.WeakKeyDictionary[type, Any]] = weakref.WeakKeyDictionary()
 """The space of each class; see `attributes`. The marks of methods refer to the script's globals."""
-finalization.tables.extend((_namespaces, constants, _of_initializers, class_spaces))
+finalization.tables.extend((_namespaces, sent_data, of_initializers, class_spaces))
 when_forgotten: Final[list[Callable[[int], None]]] = []
 """Each is called with a session that has ended."""
 
@@ -230,8 +236,8 @@ def _shared(session: int, space: str | int, base: dict[str, Any]) -> Namespace:
 
 def _drop(key: tuple[int, str | int]) -> None:
     namespace = _namespaces.pop(key)
-    constants.pop(namespace, None)
-    _of_initializers.pop(namespace, None)
+    sent_data.pop(namespace, None)
+    of_initializers.pop(namespace, None)
 
 
 def forget_session(session: int) -> None:
@@ -265,6 +271,9 @@ def apply(captures: list[Capture]) -> set[Slot]:
         before = space.given.get(name)
         if before == mark:
             space.renew(name, value)
+            # An equal object may have taken the place of the one that was sent before.
+            if name in sent_data.get(space, ()) and space.values.get(name) is value:
+                sent_data[space][name] = value
             continue
         space.given[name] = mark
         if before is None:
@@ -272,44 +281,58 @@ def apply(captures: list[Capture]) -> set[Slot]:
         else:
             space.put(name, value)
             replaced.add((space, name))
-        # Names such as `__doc__` belong to Python.
-        if type(value) in _CONSTANT and not name.endswith("__") and not _is_kept(space, name):
-            constants.setdefault(space, {})[name] = space.values.get(name)
-        elif space in constants:
-            constants[space].pop(name, None)
+        present = space.values.get(name)
+        if is_data(name, present) and name not in of_initializers.get(space, ()):
+            sent_data.setdefault(space, {})[name] = present
+        elif space in sent_data:
+            sent_data[space].pop(name, None)
     return replaced
 
 
-def _is_kept(space: Space, name: str) -> bool:
-    return name in _of_initializers.get(space, ())
+def is_pythons(name: str) -> bool:
+    """Whether the name belongs to Python, like `__doc__` and the tables of an enum, or is like `<bases>`."""
+    return name.endswith(("__", "_abc_impl", "hashable_values_", "hashable_values_map_", ">"))
+
+
+def is_data(name: str, value: Any) -> bool:
+    """Whether a task's assignment to a name that has this value ends with the task.
+
+    It lasts for None, so that a model is loaded once for each executor. It also lasts for modules, classes
+    and functions, because checking these would slow down every task, and keep classes alive.
+    """
+    kind = type(value)
+    is_definition = issubclass(kind, (type, types.ModuleType, types.BuiltinFunctionType))
+    return not (value is None or is_pythons(name) or is_definition or hasattr(kind, "__get__"))
 
 
 def keep(captures: list[Capture]) -> None:
     """An initializer uses these names, so only a change by the client replaces their values."""
     for space, name, _, _ in captures:
-        _of_initializers.setdefault(space, set()).add(name)
-        constants.get(space, {}).pop(name, None)
+        of_initializers.setdefault(space, set()).add(name)
+        sent_data.get(space, {}).pop(name, None)
 
 
 def has_assigned() -> bool:
-    """Whether a task has assigned to one of the `constants`. This runs after each task."""
-    for space, sent in list(constants.items()):
+    """Whether a task has assigned to a name in `sent_data`. This runs after each task."""
+    for space, sent in sent_data.copy().items():
         values = space.values
-        if not values:
-            # The class no longer exists.
-            del constants[space]
-        elif not all(map(is_, map(values.get, sent), sent.values())):
-            return True
+        for name, value in sent.items():
+            if values.get(name) is not value:
+                return True
     return False
+
+
+def spaces() -> set[Space]:
+    """All spaces of this process."""
+    return {*_namespaces.values(), *class_spaces.values(), *sent_data.copy()}
 
 
 def drop_changes() -> None:
     """Let the values that arrive next replace the present ones, which threads of tasks may still be using."""
-    constants.clear()
-    for space in (*_namespaces.values(), *class_spaces.values()):
-        for name in space.given:
-            if not _is_kept(space, name):
-                space.given[name] = object()
+    for space in spaces():
+        space.given.update(dict.fromkeys(space.given.keys() - of_initializers.get(space, ()), UNSENT))
+    sent_data.clear()
+    dropped.update(kind for kind, space in class_spaces.items() if space not in of_initializers)
 
 
 def make_function(
