@@ -64,6 +64,28 @@ def test_a_change_right_after_a_comparison_counts(cluster, monkeypatch, is_array
     assert predict(cluster, future) == 1
 
 
+def test_a_change_counts_after_a_long_loop_of_calls(cluster, monkeypatch):
+    # This is the state in which comparisons have used up their time.
+    monkeypatch.setattr(changed_classes, "_PAUSES_OWED_SECONDS", -float("inf"))
+    script = new_script()
+    future = cluster.put(script["Model"]())
+    assert predict(cluster, future) == 2
+    script["factor"] = 3
+    assert predict(cluster, future) == 3
+
+
+def test_a_change_of_a_class_that_a_function_has_defined_counts(cluster):
+    class Local:
+        offset = 1
+
+        def predict(self):
+            return self.offset
+
+    assert predict(cluster, cluster.put(Local())) == 1
+    Local.offset = 2
+    assert predict(cluster, cluster.put(Local())) == 2
+
+
 def test_an_executor_drops_the_classes_that_the_script_has_defined_again(cluster):
     def alive():
         gc.collect()

@@ -24,7 +24,7 @@ from .packing import PickleOwner, pack
 
 #: Only the latest classes are compared, since a notebook defines them again and again.
 _CLASSES_MAX: Final = 32
-#: The pause after a comparison, as a multiple of its time. A loop of `submit` thus hardly pays for it.
+#: The pause after comparing a class that no watch covers, as a multiple of the time that this took.
 _PAUSE_FACTOR: Final = 50
 #: Pauses are left out until they add up to this, so only such a loop or a large class goes uncompared.
 _PAUSES_OWED_SECONDS: Final = 1.0
@@ -33,8 +33,10 @@ _PAUSES_OWED_SECONDS: Final = 1.0
 @dataclass
 class _Sent:
     kind: ref[type]
+    is_of_script: bool
     #: It spares the digest. It is made when a call has the class again, or has a future.
     watch: Watch | None = None
+    was_compared: bool = False
 
 
 class ChangedClasses:
@@ -49,11 +51,13 @@ class ChangedClasses:
 
     def note(self, classes: Iterable[type]) -> None:
         """The client sends these classes."""
-        for kind in filter(is_of_script, classes):
+        for kind in classes:
             sent = next((sent for sent in self.sent if sent.kind() is kind), None)
             if sent is None:
-                sent = _Sent(ref(kind))
-                self.sent = [*self.sent[1 - _CLASSES_MAX :], sent]
+                sent = _Sent(ref(kind), is_of_script(kind))
+                # A function may define any number of classes, which must not displace those of the script.
+                earlier = sorted(self.sent, key=lambda one: one.is_of_script)
+                self.sent = [*earlier[1 - _CLASSES_MAX :], sent]
             if kind not in self._first_digests:
                 self._first_digests[kind] = digest_of(kind)
             elif kind not in self._changed and (sent.watch is None or not sent.watch.holds(kind)):
@@ -61,23 +65,22 @@ class ChangedClasses:
 
     def has_changed(self) -> bool:
         """Whether executors may have a class in another state than the present one."""
-        began = time.perf_counter()
-        if began < self._paused_until - _PAUSES_OWED_SECONDS:
-            return bool(self._changed)
         for sent in self.sent:
             kind = sent.kind()
-            if kind is None or kind in self._changed or self._first_digests.get(kind) is None:
-                continue
             # A blind watch misses changes, such as those inside an array.
-            if sent.watch is not None and not sent.watch.is_blind and sent.watch.holds(kind):
+            watch = None if sent.watch is None or sent.watch.is_blind else sent.watch
+            if kind is None or (watch is not None and watch.holds(kind)):
                 continue
-            compared = time.perf_counter()
+            if kind in self._changed or self._first_digests.get(kind) is None:
+                continue
+            began = time.perf_counter()
+            if watch is None and sent.was_compared and began < self._paused_until - _PAUSES_OWED_SECONDS:
+                continue
             self._compare(sent, kind)
-            if sent.watch is not None and not sent.watch.is_blind:
-                # That work does not recur, so it earns no pause.
-                began += time.perf_counter() - compared
-        ended = time.perf_counter()
-        self._paused_until = max(self._paused_until, ended) + _PAUSE_FACTOR * (ended - began)
+            # With a watch that work does not recur, so it earns no pause.
+            if sent.watch is None or sent.watch.is_blind:
+                ended = time.perf_counter()
+                self._paused_until = max(self._paused_until, ended) + _PAUSE_FACTOR * (ended - began)
         return bool(self._changed)
 
     def with_changed(self, client: PickleOwner, arguments: wire.Payload) -> wire.Payload:
@@ -97,6 +100,7 @@ class ChangedClasses:
 
     def _compare(self, sent: _Sent, kind: type) -> None:
         sent.watch = None
+        sent.was_compared = True
         digest = digest_of(kind)
         # Without a digest, the class has got something that cannot be sent, and executors keep their state.
         if digest is not None and digest != self._first_digests[kind]:
