@@ -306,8 +306,8 @@ class Client(ClosableView):
     def gather(self, futures: Any, timeout: Duration | None = None) -> Any:
         """The values of futures: `gather([a, {"b": b}])` is `[a.result(), {"b": b.result()}]`.
 
-        Futures are found in lists, tuples, sets and the values of dicts, at any depth; anything else stays as
-        it is. An iterator, such as a generator, gives a list. The exception of a task is raised as soon as it
+        Futures and jobs are found in lists, tuples, sets and the values of dicts, at any depth; the rest
+        stays. An iterator, such as a generator, gives a list. The exception of a task is raised as soon as it
         is known, and `TimeoutError` after `timeout` seconds. The other tasks go on in both cases.
         """
         from ._tasks.completion import gather

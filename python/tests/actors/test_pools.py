@@ -422,3 +422,11 @@ def test_a_detached_actor_says_why_it_takes_no_future(client):
 def test_bad_settings(client, make, error, words):
     with pytest.raises(error, match=words):
         make(client)
+
+
+def test_a_method_of_the_class_stands_for_its_name(pool, pair):
+    assert pair.submit(Model.inverse, [2]).result(WAIT) == [0.5]
+    assert list(pair.map(Model.inverse, [[2], [4]])) == [[0.5], [0.25]]
+    assert pair.actors[0].method(Model.inverse)([4]).result(WAIT) == [0.25]
+    with pytest.raises(TypeError, match="inverse is batched"):
+        pool.submit(Model.inverse, 2)

@@ -8,10 +8,12 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, TypeVar
 
 import isthmus
 from isthmus import Client, Future, as_completed, swift, task, wait
+
+T = TypeVar("T")
 
 
 def add(x: int, y: int = 1) -> int:
@@ -191,3 +193,108 @@ def errors(client: Client) -> None:
     words: str = client.submit(add, 1).result()  # wrong
     Client(slots="two")  # wrong
     print(words)
+
+
+async def jobs(client: Client) -> None:
+    job = client.enqueue(add, 1, key="one", delay=2, retries=3, limit=isthmus.Limit("a"))
+    body = await client.enqueue_async(fetch, "a")
+    named = client.enqueue(scale, 1, kwargs={"by": 1.5, "words": "a"})
+    kept: isthmus.Job[int] = client.job(job.id)
+    print(job.result() + 1, body.result().decode(), named.result().upper(), kept)
+    client.enqueue(print, "a", 1).result()
+    client.enqueue(str.upper, "a").result().lower()
+    client.enqueue(swift("tokenize"), "text").result().anything()
+    client.enqueue(lambda: 1).result().bit_length()
+    for ended in as_completed([job]):
+        print(ended.id, ended.result() + 1)
+    print(wait([job]).done.pop().id, isthmus.progress([job])[0].id, client.gather([job, body]))
+    print((await isthmus.wait_async([job])).done.pop().id)
+    client.enqueue(add, "x")  # wrong
+    client.enqueue(add)  # wrong
+    client.enqueue(add, 1, 2, 3)  # wrong
+    client.enqueue(add, client.submit(add, 1))  # wrong
+    client.enqueue(add, 1, delay="soon")  # wrong
+    client.enqueue(add, 1, y=2)  # wrong
+    await client.enqueue_async(fetch, 1)  # wrong
+    job.result().upper()  # wrong
+    body.result().bit_length()  # wrong
+    named.result().bit_length()  # wrong
+    next(as_completed([job])).result().upper()  # wrong
+
+
+def same(value: T) -> T:
+    return value
+
+
+async def steps() -> None:
+    one = isthmus.step("one", add, 1, retries=2)
+    words = isthmus.step("words", str.upper, "a")
+    body = isthmus.step("body", fetch, words)
+    text = isthmus.step("text", scale, one, one, words)
+    many = isthmus.step("many", total, [one, 2], one)
+    named = isthmus.step("named", scale, one, kwargs={"by": 1.5, "words": words})
+    print((await body).decode(), text.result().upper(), many.result() + 1, named.result().upper())
+    isthmus.step("table", table, {"one": one, "two": 2}).result().sort()
+    isthmus.step("items", "{} items".format, one).result().upper()
+    isthmus.step("sum", sum, [one, one]).result().bit_length()
+    isthmus.step("lambda", lambda number: number + 1, one)
+    isthmus.step("length", lambda items: len(items) + 1, [1, 2]).result().bit_length()
+    isthmus.step("largest", max, [1.5, 2.5]).result()
+    isthmus.step("same", same, one).result().bit_length()
+    isthmus.step("print", print, 1, one, 3, 4)
+    isthmus.step("swift", swift("tokenize"), words).result().anything()
+    print([step.name for step in as_completed([one, many])])
+    isthmus.step("a", add, "x")  # wrong
+    isthmus.step("b", add, words)  # wrong
+    isthmus.step("c", scale, one)  # wrong
+    isthmus.step("d", add, 1, retrys=2)  # wrong
+    one.result().upper()  # wrong
+    body.result().bit_length()  # wrong
+
+
+class Shop:
+    def __init__(self, prices: list[int], name: str = "") -> None:
+        self.prices = prices
+
+    async def price(self, item: int) -> int:
+        return self.prices[item]
+
+
+async def actors(client: Client) -> None:
+    one = client.submit(add, 1)
+    model = client.actor(Model, one, restarts=2)
+    shop = client.actor(Shop, [one, 2], "tea")
+    some: isthmus.Actor = client.actor(Model, size=3)
+    by_name: isthmus.ActorMethod = some.score
+    score = model.options(timeout=1).method(Model.score)
+    print(score(1.5).result().hex(), score(one).result().hex(), score(value=one), by_name("any").result())
+    print(shop.method(Shop.price)(0).result() + 1, next(score.map([1.5])).hex())
+    client.actor(swift("Tally"), 1).add(1).result().anything()
+    client.actor(Model, "large")  # wrong
+    client.actor(Model, 1, 2)  # wrong
+    client.actor(Model, 1, restarts="often")  # wrong
+    model.method(Shop.price)  # wrong
+    score("x")  # wrong
+    score().result()  # wrong
+    score.options(timeout=1)(1.5).result().upper()  # wrong
+    (await client.actor_async(Model, 1)).method(Shop.price)  # wrong
+
+
+def pools(client: Client) -> None:
+    with client.actor_pool(Model, 3, size=2) as pool:
+        some: isthmus.ActorPool = pool
+        print(pool.submit(Model.score, 1.5).result().hex(), some.submit("score", "any").result().anything())
+        print(pool.submit(Model.score, client.submit(float, 1)).result().hex())
+        pool.submit(Model.score, "x")  # wrong
+        pool.submit(Model.score)  # wrong
+        pool.submit(Shop.price, 1)  # wrong
+        pool.options(timeout=1).submit(Model.score, 1.5).result().upper()  # wrong
+        next(pool.map(Model.score, [1.5])).upper()  # wrong
+    client.actor_pool(Shop, [1], size=2).submit(Shop.price, 0).result().bit_length()
+    client.actor_pool(Model, "large", size=2)  # wrong
+
+
+def queues(client: Client) -> None:
+    numbers: isthmus.Queue[int] = client.queue("numbers")
+    numbers.put(1)
+    numbers.put("x")  # wrong

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, TypeVar, overload
 
 from isthmus_bridge.tasks import actors
 
@@ -20,16 +20,35 @@ from .service import request
 from .target import Target
 
 if TYPE_CHECKING:
+    import typing_extensions
     from typing_extensions import Self, Unpack
 
     from .._services.streams.stream import Stream
+    from .._tasks.signatures.argument_types import ArgumentMissing, Held
     from ..options import Options
+
+    # With the defaults, an annotation may leave out the class.
+    S_co = typing_extensions.TypeVar("S_co", covariant=True, default=Any)
+    P = typing_extensions.ParamSpec("P", default=...)
+    R = typing_extensions.TypeVar("R", default=Any)
+else:
+    S_co = TypeVar("S_co", covariant=True)
+    P = ParamSpec("P")
+    R = TypeVar("R")
 
 #: The methods of a handle. Those of the actor's class have precedence.
 _OWN: Final = frozenset({"close", "close_async", "kill", "kill_async", "method", "options"})
 
 
-class ActorMethod:
+def name_of(method: object) -> str:
+    """The name of a method that is given as `"predict"` or as `Model.predict`."""
+    name = getattr(method, "__name__", method) if callable(method) else method
+    if not isinstance(name, str):
+        raise TypeError(f"give the name of a method as a string, or the method of the class, not {method!r}")
+    return name
+
+
+class ActorMethod(Generic[P, R]):
     """A method of an actor. Calling it submits a task and returns its future."""
 
     __slots__ = ("_method", "_target")
@@ -38,12 +57,29 @@ class ActorMethod:
         self._target = target
         self._method = method
 
-    def __call__(self, /, *args: Any, **kwargs: Any) -> Future[Any]:
+    if TYPE_CHECKING:
+
+        @overload
+        def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Future[R]: ...
+
+        @overload
+        def __call__(self, a: Future[Any] | Held, /, *args: Any, **kwargs: Any) -> Future[R]: ...
+
+        @overload
+        def __call__(self, a: Any, b: Future[Any] | Held, /, *args: Any, **kwargs: Any) -> Future[R]: ...
+
+        @overload
+        def __call__(self, /) -> ArgumentMissing: ...  # type: ignore[overload-cannot-match]
+
+        @overload
+        def __call__(self, /, **kwargs: Future[Any] | Held) -> Future[R]: ...
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call the method, after the earlier calls of this client. Arguments are as for `Client.submit`."""
         target, method = self._target, self._method
         return submit_own(target.view(method), target.function, (method, *args), kwargs)
 
-    def options(self, **options: Unpack[Options]) -> ActorMethod:
+    def options(self, **options: Unpack[Options]) -> ActorMethod[P, R]:
         """The same method with options for its calls; see `Actor.options`."""
         return ActorMethod(self._target.with_options(options), self._method)
 
@@ -55,7 +91,7 @@ class ActorMethod:
 
     def map(
         self, *iterables: Iterable[Any], timeout: Duration | None = None, buffersize: int | None = None
-    ) -> Iterator[Any]:
+    ) -> Iterator[R]:
         """Call the method for each element; see `ActorPool.map`."""
         found = request(self._target.client(), "find", self._target.id).result()
         feeder = ActorFeeder(self._target, self._method, found["concurrency"] if found else 1)
@@ -63,7 +99,7 @@ class ActorMethod:
 
     def map_async(
         self, *iterables: Iterable[Any], timeout: Duration | None = None, buffersize: int | None = None
-    ) -> AsyncResults[Any]:
+    ) -> AsyncResults[R]:
         """Like `map`, for `async for`."""
         return AsyncResults(partial(self.map, *iterables, timeout=timeout, buffersize=buffersize))
 
@@ -74,7 +110,7 @@ class ActorMethod:
         return f"<method {self._method} of the actor {self._target.about.type} {self._target.id}>"
 
 
-class Actor:
+class Actor(Generic[S_co]):
     """The handle of an actor, from `Client.actor`. `handle.name(*args)` calls a method and returns a future.
 
     A handle can be passed to tasks and other actors, including Swift ones. Dropping the handle does not end
@@ -97,13 +133,27 @@ class Actor:
         """The id of the actor, as used by `isthmus actors` and `explain`."""
         return self._target.id
 
-    def method(self, name: str) -> ActorMethod:
-        """Look up a method by name, even a private one or an attribute. Only the actor checks the name."""
-        if not isinstance(name, str):
-            raise TypeError(f"the name of a method is a string, not {name!r}")
-        return ActorMethod(self._target, name)
+    if TYPE_CHECKING:
 
-    def options(self, **options: Unpack[Options]) -> Actor:
+        @overload
+        def method(self, name: str) -> ActorMethod: ...
+
+        @overload
+        def method(
+            self, name: Callable[Concatenate[S_co, P], Coroutine[Any, Any, R]]
+        ) -> ActorMethod[P, R]: ...
+
+        @overload
+        def method(self, name: Callable[Concatenate[S_co, P], R]) -> ActorMethod[P, R]: ...
+
+    def method(self, name: str | Callable[..., Any]) -> ActorMethod:
+        """Look up a method by name, even a private one or an attribute. Only the actor checks the name.
+
+        `method(Model.predict)` is `method("predict")`, and lets type checkers know its parameters and result.
+        """
+        return ActorMethod(self._target, name_of(name))
+
+    def options(self, **options: Unpack[Options]) -> Actor[S_co]:
         """A handle of the same actor whose calls have these options; see `Client.options`.
 
         Options that choose where and how a task runs, such as `resources` and `mode`, raise `ValueError`.

@@ -1,11 +1,14 @@
 """Equal actors that share the calls."""
 
+# The overloads that accept futures follow more general ones, and are used only if those do not match.
+# mypy: disable-error-code="overload-cannot-match"
+
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, overload
 
 from .._base.durations import Duration
 from .._base.results import AsyncResults
@@ -16,7 +19,7 @@ from ..errors import TaskRefused
 from ..future import Future
 from . import limits
 from .changes import Membership
-from .handle import Actor
+from .handle import Actor, P, R, S_co, name_of
 from .health import problems
 from .pool_calls import PoolCalls
 from .queueing.core import READY
@@ -29,10 +32,11 @@ if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
     from .._services.streams.stream import Stream
+    from .._tasks.signatures.argument_types import Held
     from ..options import Options
 
 
-class ActorPool:
+class ActorPool(Generic[S_co]):
     """A group of identical actors, from `Client.actor_pool`.
 
     Calls wait in one queue in this process, and each goes to the next actor that is ready and free. Leaving
@@ -52,11 +56,11 @@ class ActorPool:
         self._calls_with_lists = PoolCalls(self._membership, {}, has_lists=True)
 
     @property
-    def actors(self) -> tuple[Actor, ...]:
+    def actors(self) -> tuple[Actor[S_co], ...]:
         """The handles of its present members."""
         return tuple(map(self._membership.handle, self._membership.members))
 
-    def options(self, **options: Unpack[Options]) -> ActorPool:
+    def options(self, **options: Unpack[Options]) -> ActorPool[S_co]:
         """The same pool with more options for calls: `pool.options(deadline=2).submit("embed", text)`.
 
         In a pool with `serving`, a call waits behind all calls with a higher `priority`. Calls share a batch
@@ -68,22 +72,82 @@ class ActorPool:
         other._calls_with_lists = self._calls_with_lists.with_options(options)
         return other
 
-    def submit(self, method: str, /, *args: Any, **kwargs: Any) -> Future[Any]:
+    if TYPE_CHECKING:
+
+        @overload
+        def submit(self, method: str, /, *args: Any, **kwargs: Any) -> Future[Any]: ...
+
+        @overload
+        def submit(
+            self,
+            method: Callable[Concatenate[S_co, P], Coroutine[Any, Any, R]],
+            /,
+            *args: P.args,
+            **kwargs: P.kwargs,
+        ) -> Future[R]: ...
+
+        @overload
+        def submit(
+            self, method: Callable[Concatenate[S_co, P], R], /, *args: P.args, **kwargs: P.kwargs
+        ) -> Future[R]: ...
+
+        @overload
+        def submit(
+            self, method: Callable[Concatenate[S_co, ...], Coroutine[Any, Any, R]], a: Future[Any] | Held, /,
+            *args: Any, **kwargs: Any,
+        ) -> Future[R]: ...  # fmt: skip
+
+        @overload
+        def submit(
+            self, method: Callable[Concatenate[S_co, ...], R], a: Future[Any] | Held, /,
+            *args: Any, **kwargs: Any,
+        ) -> Future[R]: ...  # fmt: skip
+
+    def submit(self, method: str | Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Call the method with this name on one of the actors. Raises `PoolFull` if `max_waiting` calls wait.
 
         The call becomes a task when an actor takes it. Passing its future to another task sends it at once,
         and so does reading its `task_id`. In a pool with `serving`, the call keeps its place instead: the
         other task waits in this process until the call has ended, and the id is empty until the call is sent.
+
+        `Model.predict` in place of the name lets type checkers know the method, unless it is batched.
         """
-        return self._calls.submit(method, args, kwargs)
+        return self._calls.submit(method if type(method) is str else self._name(method), args, kwargs)
+
+    def _name(self, method: object) -> str:
+        name = name_of(method)
+        serving = self._membership.serving
+        if callable(method) and serving is not None and name in serving.batching:
+            raise TypeError(f"{name} is batched, so its types are not those of one call: pass {name!r}")
+        return name
 
     def stream(self, method: str, /, *args: Any, **kwargs: Any) -> Stream[Any]:
         """Like `submit`, for a method that is a generator; see `Client.stream`."""
         return self._calls.stream(method, args, kwargs)
 
+    if TYPE_CHECKING:
+
+        @overload
+        def map(
+            self, method: str, /, *iterables: Iterable[Any],
+            timeout: Duration | None = ..., buffersize: int | None = ...,
+        ) -> Iterator[Any]: ...  # fmt: skip
+
+        @overload
+        def map(
+            self, method: Callable[Concatenate[S_co, ...], Coroutine[Any, Any, R]], /,
+            *iterables: Iterable[Any], timeout: Duration | None = ..., buffersize: int | None = ...,
+        ) -> Iterator[R]: ...  # fmt: skip
+
+        @overload
+        def map(
+            self, method: Callable[Concatenate[S_co, ...], R], /,
+            *iterables: Iterable[Any], timeout: Duration | None = ..., buffersize: int | None = ...,
+        ) -> Iterator[R]: ...  # fmt: skip
+
     def map(
         self,
-        method: str,
+        method: str | Callable[..., Any],
         /,
         *iterables: Iterable[Any],
         timeout: Duration | None = None,
@@ -96,11 +160,31 @@ class ActorPool:
         calls go first. If a result is not available `timeout` seconds after the call of `map`, the iterator
         raises `TimeoutError`. If the iteration ends early, calls that have not started are cancelled.
         """
-        return self._calls.map(method, iterables, timeout, buffersize)
+        return self._calls.map(self._name(method), iterables, timeout, buffersize)
+
+    if TYPE_CHECKING:
+
+        @overload
+        def map_async(
+            self, method: str, /, *iterables: Iterable[Any],
+            timeout: Duration | None = ..., buffersize: int | None = ...,
+        ) -> AsyncResults[Any]: ...  # fmt: skip
+
+        @overload
+        def map_async(
+            self, method: Callable[Concatenate[S_co, ...], Coroutine[Any, Any, R]], /,
+            *iterables: Iterable[Any], timeout: Duration | None = ..., buffersize: int | None = ...,
+        ) -> AsyncResults[R]: ...  # fmt: skip
+
+        @overload
+        def map_async(
+            self, method: Callable[Concatenate[S_co, ...], R], /,
+            *iterables: Iterable[Any], timeout: Duration | None = ..., buffersize: int | None = ...,
+        ) -> AsyncResults[R]: ...  # fmt: skip
 
     def map_async(
         self,
-        method: str,
+        method: str | Callable[..., Any],
         /,
         *iterables: Iterable[Any],
         timeout: Duration | None = None,

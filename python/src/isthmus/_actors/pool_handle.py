@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from .._base.durations import Duration
-from ..future import Future
-from .handle import Actor, ActorMethod
+from .handle import Actor, ActorMethod, name_of
 from .pool import ActorPool, calls_of_bindings
 from .pool_calls import PoolCalls
 
@@ -27,7 +26,7 @@ class PoolMethod(ActorMethod):
     def __init__(self, calls: PoolCalls, method: str) -> None:
         self._calls, self._method = calls, method
 
-    def __call__(self, /, *args: Any, **kwargs: Any) -> Future[Any]:
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         """See `ActorPool.submit`."""
         return self._calls.submit(self._method, args, kwargs)
 
@@ -68,9 +67,9 @@ class PoolHandle(Actor):
         """Raises `TypeError`."""
         raise TypeError(f"{self._pool!r} has no id: ask one of its `actors`")
 
-    def method(self, name: str) -> ActorMethod:
+    def method(self, name: str | Callable[..., Any]) -> Any:
         """See `Actor`."""
-        return PoolMethod(self._calls, name)
+        return PoolMethod(self._calls, name_of(name))
 
     def options(self, **options: Unpack[Options]) -> Actor:
         """See `Actor`."""
@@ -95,7 +94,7 @@ class PoolHandle(Actor):
     def __getattr__(self, name: str) -> ActorMethod:
         if name.startswith("_"):
             raise AttributeError(f"a handle has no attribute {name!r}; a private method is method({name!r})")
-        return self.method(name)
+        return PoolMethod(self._calls, name)
 
     def __dir__(self) -> list[str]:
         return sorted(object.__dir__(self))

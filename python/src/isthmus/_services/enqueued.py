@@ -15,9 +15,12 @@ from .._base import current
 from .._base.threaded import awaitable
 from .._protocol import service_records as records
 from .._protocol import wire
+from .._tasks.endings import Ending, HasEnding
 from .._tasks.owner import Owner
 from .._tasks.running_task import get_task
 from ..errors import ServiceError
+from .call import Call, value_of
+from .calls import Calls
 from .handle import Handle, calls_of, check_integer
 from .job_calls import SERVICE, JobChanges, change, kept_record, outcome_of, request, unknown
 from .job_definitions import update
@@ -30,6 +33,8 @@ EPOCH: Final = datetime(1970, 1, 1, tzinfo=timezone.utc)
 #: The scheduler's `listedJobsMax` and `progressMessageBytesMax`.
 _LISTED_MAX: Final = 1_000
 _MESSAGE_BYTES_MAX: Final = 1_000
+#: Tells `wait` that a job has failed or was cancelled. Its own error is decoded only when it is read.
+_NO_VALUE: Final = Exception()
 
 
 @dataclass(frozen=True)
@@ -124,11 +129,13 @@ def status_of(told: dict[str, Any]) -> JobStatus:
     return JobStatus(**known)
 
 
-class Job(Handle, Generic[T]):
+class Job(Handle, HasEnding, Generic[T]):
     """The handle of an enqueued call, from `Client.enqueue` or `Client.job`.
 
     A job belongs to the cluster, so only `cancel` stops it. The methods raise `UnknownJob` if the job does
     not exist or has expired. The handle can be passed to a task.
+
+    `Client.gather`, `wait`, `as_completed` and `progress` take jobs like futures. They never cancel a job.
     """
 
     _service = SERVICE
@@ -272,6 +279,19 @@ class Job(Handle, Generic[T]):
         if not is_answered:
             cause = f": {call.error}" if is_cancellation(call) else ""
             raise TimeoutError(f"the job {self.id} did not end within {timeout} seconds{cause}")
+        return (yield from self._value(call))
+
+    def __isthmus_ending__(self) -> Ending:
+        calls = self._calls()
+        ending = self._own(calls, _Ending(calls, self), "result", b"", acquires=False)
+        calls.send(ending)
+        return ending
+
+    def _round_trip(self) -> Operation[object]:
+        """The scheduler answers in order. Unlike `status`, this gives up soon if it is away."""
+        return self._wait("status", 0)
+
+    def _value(self, call: Call[Any]) -> Operation[T]:
         status = status_of(self._found(call.result()))
         if status.state == "cancelled":
             cause = f": {status.error}" if status.error else ""
@@ -285,6 +305,52 @@ class Job(Handle, Generic[T]):
         if error is not None:
             raise error
         return value
+
+
+class _Ending(Call[Any]):
+    """The call that waits for the result of a job; see `Ending`."""
+
+    def __init__(self, calls: Calls, job: Job[Any]) -> None:
+        super().__init__(calls, b"")
+        self.engine = calls.engine
+        self._calls = calls
+        self._job = job
+        #: The reply is kept apart, because for a failed job it is a value and this future must have an error.
+        self._reply: Call[Any] = Call(calls, b"")
+
+    def succeed(self, value: bytes, payloads: bytes) -> None:
+        self._reply.succeed(value, payloads)
+        told = value_of(value)
+        if told is None:
+            self.fail(unknown(self._job.id))
+        elif told["state"] == "succeeded":
+            super().succeed(b"", b"")
+        else:
+            self.fail(_NO_VALUE)
+
+    def has_failed(self) -> bool:
+        return self.error is not None
+
+    def job(self) -> Job[Any]:
+        if self.error is not _NO_VALUE:
+            self.result()
+        return self._job
+
+    def value(self) -> Any:
+        return run(self.job()._value(self._reply))
+
+    async def value_async(self) -> Any:
+        return await run_async(self.job()._value(self._reply))
+
+    def catch_up(self) -> None:
+        run(self._job._round_trip())
+
+    async def catch_up_async(self) -> None:
+        await run_async(self._job._round_trip())
+
+    def close(self) -> None:
+        if not self.done():
+            self._calls.give_up(self)
 
 
 def check_listing(state: object, limit: object) -> None:

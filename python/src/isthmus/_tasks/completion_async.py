@@ -19,14 +19,15 @@ from .._session.future_internals import with_causes
 from .._session.future_owner import Owner
 from .._session.task_table import lacks_value
 from ..future import Future
-from .completion import replaced
+from .completion import replaced, with_jobs
+from .endings import Endings, HasEnding
 from .ties.collections import futures_of
 
 if TYPE_CHECKING:
     from .signatures.argument_types import DaskCollection
     from .signatures.calls import Waited
 
-F = TypeVar("F", bound="Future[Any]")
+F = TypeVar("F", bound="concurrent.futures.Future[Any] | HasEnding")
 
 
 class _Watched(Protocol):
@@ -46,7 +47,8 @@ class _Watch:
     def __init__(self, futures: Iterable[Any], timeout: Duration | None) -> None:
         self.timeout = in_seconds(timeout)
         self._deadline = None if self.timeout is None else time.monotonic() + self.timeout
-        self.pending = dict.fromkeys(futures)
+        self.endings = Endings(futures)
+        self.pending = self.endings.futures
         self.finished_futures: deque[Any] = deque()
         self._installed: set[_Watched] = set()
         self._woken = asyncio.Event()
@@ -54,8 +56,10 @@ class _Watch:
         self._sleeping: deque[asyncio.AbstractEventLoop] = deque(maxlen=1)
         for future in self.pending:
             if not isinstance(future, concurrent.futures.Future):
-                raise TypeError(f"give futures of Isthmus or of concurrent.futures, not {future!r}")
+                self.endings.close()
+                raise TypeError(f"give jobs, or futures of Isthmus or of concurrent.futures, not {future!r}")
         self._owners = {future._owner for future in self.pending if isinstance(future, Future)}
+        self._owners |= {ending.engine for ending in self.endings.of_jobs.values()}
         for future in self.pending:
             with future._condition:
                 if future.done():
@@ -74,6 +78,7 @@ class _Watch:
 
     async def next(self) -> Any:
         """The next future that is done; None if the time is up."""
+        await self.endings.catch_up_async()
         while True:
             while self.finished_futures:
                 future = self.finished_futures.popleft()
@@ -109,12 +114,16 @@ class _Watch:
 
     def close(self) -> None:
         """Stop watching."""
+        self.endings.close()
         for future in self._installed.copy():
             self._remove(future)
 
     def abandon(self) -> None:
         """Keep no future alive."""
-        self.pending, self._installed, self.finished_futures = {}, set(), deque(maxlen=0)
+        self.endings.close()
+        self.pending.clear()
+        self._installed = set()
+        self.finished_futures = deque(maxlen=0)
 
     def too_late(self) -> Exception:
         """The error for a timeout."""
@@ -138,13 +147,13 @@ async def wait_async(
         raise ValueError(
             f"return_when is ALL_COMPLETED, FIRST_COMPLETED or FIRST_EXCEPTION, not {return_when!r}"
         )
-    futures: set[Any] = set(futures_of(fs))
-    with closing(_Watch(futures, timeout)) as watch:
+    with closing(_Watch(futures_of(fs), timeout)) as watch:
+        futures = set(watch.pending)
         while watch.pending and (future := await watch.next()) is not None:
             if return_when == FIRST_COMPLETED or (return_when == FIRST_EXCEPTION and _has_failed(future)):
                 break
-    done = {future for future in futures if future.done()}
-    return cast("Waited[F]", DoneAndNotDoneFutures(done, futures - done))
+        done = {future for future in futures if future.done()}
+        return cast("Waited[F]", with_jobs(watch.endings, DoneAndNotDoneFutures(done, futures - done)))
 
 
 class _Completed(AsyncIterator[F]):
@@ -158,10 +167,10 @@ class _Completed(AsyncIterator[F]):
         async with self._turn:
             if not self._watched.pending:
                 raise StopAsyncIteration
-            future: F | None = await self._watched.next()
+            future = await self._watched.next()
         if future is None:
             raise self._watched.too_late()
-        return future
+        return cast("F", self._watched.endings.given(future))
 
     def __del__(self) -> None:
         # This may run under any lock, and so leaves the lists of waiters as they are.
@@ -176,17 +185,20 @@ def as_completed_async(fs: Iterable[F], timeout: Duration | None = None) -> Asyn
 async def gather_async(futures: Any, timeout: Duration | None) -> Any:
     """See `Client.gather_async`."""
     nested = list(futures) if isinstance(futures, Iterator | KeysView | ValuesView) else futures
-    found: list[concurrent.futures.Future[Any]] = []
+    found: list[Any] = []
+    values: dict[Any, Any] = {}
     replaced(nested, found.append)
     with closing(_Watch(found, timeout)) as watch:
         while watch.pending:
             future = await watch.next()
             if future is None:
                 raise watch.too_late()
-            if isinstance(future, Future) and lacks_value(future):
+            if future in watch.endings.endings:
+                values[future.job()] = await future.value_async()
+            elif isinstance(future, Future) and lacks_value(future):
                 # The callback fetches the large value.
                 watch.pending[future] = None
                 future.add_done_callback(watch.add_result)
             elif (error := future.exception()) is not None:
                 raise error
-    return replaced(nested, lambda future: future.result())
+    return replaced(nested, lambda one: values[one] if one in values else one.result())

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Iterable, Iterator
+from contextlib import closing
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from isthmus_bridge.base import advice, oldest
 
 from .completion import as_completed
+from .endings import Endings, HasEnding
 from .ties.collections import futures_of
 
 if TYPE_CHECKING:
     from ..future import Future
     from .signatures.argument_types import DaskCollection
 
-F = TypeVar("F", bound="Future[Any]")
+F = TypeVar("F", bound="Future[Any] | HasEnding")
 T = TypeVar("T")
 
 
@@ -33,7 +35,7 @@ def _bar() -> Any:
 
 
 def progress(futures: Iterable[F | DaskCollection] | DaskCollection, *, title: str = "tasks") -> list[F]:
-    """Show a progress bar until all futures are done. Returns the futures in the given order.
+    """Show a progress bar until all futures and jobs are done. Returns them in the given order.
 
     A persisted Dask collection stands for its parts.
     Failed futures are counted beside the bar; their exceptions are raised when their results are requested.
@@ -41,8 +43,10 @@ def progress(futures: Iterable[F | DaskCollection] | DaskCollection, *, title: s
     """
     known: list[F] = list(futures_of(futures))
     failed = 0
-    with _bar()(total=len(set(known)), desc=title) as bar:
-        for future in as_completed(known):
+    with _bar()(total=len(set(known)), desc=title) as bar, closing(Endings(known)) as endings:
+        for future in as_completed(endings.futures):
+            # The wait for a job may have failed, as for an unknown id.
+            endings.given(future)
             if future.cancelled() or future.has_failed():
                 failed += 1
                 bar.set_postfix(failed=failed)

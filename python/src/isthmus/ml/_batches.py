@@ -291,7 +291,7 @@ class _Inference:
         # One of the stores is the scheduler's own.
         return slots or max(1, len(self._client.memory()) - 1)
 
-    def _add_member(self, recipe: object) -> None:
+    def _add_member(self, recipe: Any) -> None:
         actor = self._view.actor(BatchModel, recipe, self._method, repeat_calls=True)
         self._members.append(_Member(actor, actor.ready.options(deadline=None, result=None)()))
 

@@ -2,18 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, cast
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any, Final, cast, overload
 
 from ..._base.threaded import request
 from ..._tasks.owner import AnyView, client_and_options
 
 if TYPE_CHECKING:
+    from typing import Concatenate, TypeAlias
+
+    import typing_extensions
+
     from ..._actors.creation import Recipe, Settings
     from ..._actors.handle import Actor
     from ..._actors.listing import ActorStatus
     from ..._actors.pool import ActorPool
     from ..._actors.serving import Serving
+
+    # Where the function does not tell a type, as for a lambda, mypy takes the default and pyright the bound.
+    A = typing_extensions.TypeVar("A", bound=Any, default=Any)
+    B = typing_extensions.TypeVar("B", bound=Any, default=Any)
+    C = typing_extensions.TypeVar("C", bound=Any, default=Any)
+    S = typing_extensions.TypeVar("S", default=Any)
+    #: An argument of a constructor. `Awaitable` stands for `Future`, which is not covariant. A container
+    #: may have futures anywhere, which no type can express.
+    Given: TypeAlias = A | Awaitable[A] | list[Any] | tuple[Any, ...] | dict[Any, Any] | set[Any]
 
 
 class _NotGiven:
@@ -24,6 +37,38 @@ class _NotGiven:
 
 
 _NOT_GIVEN: Final = _NotGiven()
+
+
+if TYPE_CHECKING:
+
+    @overload
+    def actor(
+        self: AnyView, cls: Callable[..., S], /, *,
+        name: str | None = ..., restarts: float = ..., concurrency: int | None = ..., detached: bool = ...,
+        repeat_calls: bool = ..., get_if_exists: bool = ..., **kwargs: Any,
+    ) -> Actor[S]: ...  # fmt: skip
+
+    @overload
+    def actor(
+        self: AnyView, cls: Callable[Concatenate[A, ...], S], a: Given[A], /, *,
+        name: str | None = ..., restarts: float = ..., concurrency: int | None = ..., detached: bool = ...,
+        repeat_calls: bool = ..., get_if_exists: bool = ..., **kwargs: Any,
+    ) -> Actor[S]: ...  # fmt: skip
+
+    @overload
+    def actor(
+        self: AnyView, cls: Callable[Concatenate[A, B, ...], S], a: Given[A], b: Given[B], /, *,
+        name: str | None = ..., restarts: float = ..., concurrency: int | None = ..., detached: bool = ...,
+        repeat_calls: bool = ..., get_if_exists: bool = ..., **kwargs: Any,
+    ) -> Actor[S]: ...  # fmt: skip
+
+    @overload
+    def actor(
+        self: AnyView, cls: Callable[Concatenate[A, B, C, ...], S], a: Given[A], b: Given[B], c: Given[C], /,
+        *args: Any,
+        name: str | None = ..., restarts: float = ..., concurrency: int | None = ..., detached: bool = ...,
+        repeat_calls: bool = ..., get_if_exists: bool = ..., **kwargs: Any,
+    ) -> Actor[S]: ...  # fmt: skip
 
 
 def actor(
@@ -95,6 +140,38 @@ def actor(
         else:
             recipe = recipe_of(self, cls, replace(settings, ordered=ordered is not UNORDERED and ordered))
     return Actor(recipe.make(args, kwargs))
+
+
+if TYPE_CHECKING:
+
+    @overload
+    def actor_pool(
+        self: AnyView, cls: Callable[..., S], /, *,
+        size: int, restarts: float = ..., concurrency: int | None = ..., repeat_calls: bool = ...,
+        **kwargs: Any,
+    ) -> ActorPool[S]: ...  # fmt: skip
+
+    @overload
+    def actor_pool(
+        self: AnyView, cls: Callable[Concatenate[A, ...], S], a: Given[A], /, *,
+        size: int, restarts: float = ..., concurrency: int | None = ..., repeat_calls: bool = ...,
+        **kwargs: Any,
+    ) -> ActorPool[S]: ...  # fmt: skip
+
+    @overload
+    def actor_pool(
+        self: AnyView, cls: Callable[Concatenate[A, B, ...], S], a: Given[A], b: Given[B], /, *,
+        size: int, restarts: float = ..., concurrency: int | None = ..., repeat_calls: bool = ...,
+        **kwargs: Any,
+    ) -> ActorPool[S]: ...  # fmt: skip
+
+    @overload
+    def actor_pool(
+        self: AnyView, cls: Callable[Concatenate[A, B, C, ...], S], a: Given[A], b: Given[B], c: Given[C], /,
+        *args: Any,
+        size: int, restarts: float = ..., concurrency: int | None = ..., repeat_calls: bool = ...,
+        **kwargs: Any,
+    ) -> ActorPool[S]: ...  # fmt: skip
 
 
 def actor_pool(
@@ -172,11 +249,11 @@ def actors(self: AnyView) -> list[ActorStatus]:
     return listed(self)
 
 
-async def actor_async(self: Any, cls: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Actor:
+async def actor_async(self: Any, cls: Callable[..., S], /, *args: Any, **kwargs: Any) -> Actor[S]:
     """Like `actor`, without blocking the event loop while the scheduler looks at the name."""
     if kwargs.get("name") is None:
         # This does not wait. In a thread, a cancellation could leave an actor that nobody knows.
-        return cast("Actor", self.actor(cls, *args, **kwargs))
+        return cast("Actor[S]", self.actor(cls, *args, **kwargs))
     return await request(self.actor, cls, *args, **kwargs)
 
 

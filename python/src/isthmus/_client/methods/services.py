@@ -5,15 +5,15 @@ Their modules are imported on first use, so that a program without services does
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Literal, cast
+from collections.abc import Callable, Coroutine, Mapping
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
 from ..._tasks.owner import Owner
 
 if TYPE_CHECKING:
     from datetime import datetime, timedelta, tzinfo
 
-    from typing_extensions import Unpack
+    from typing_extensions import TypeVarTuple, Unpack
 
     from ..._services.cache.cache import Cache, Consistency
     from ..._services.codec import Codec
@@ -27,6 +27,21 @@ if TYPE_CHECKING:
     from ..._services.schedules import Schedule, ScheduleStatus
     from ..._services.topics import Topic
     from ...options import Options
+
+    T = TypeVar("T")
+    Ts = TypeVarTuple("Ts")
+
+    class JobOptions(Options, total=False):
+        """The keywords of `enqueue`, except `kwargs`."""
+
+        delay: float | timedelta | None
+        at: datetime | None
+        key: str | None
+        keep_key: float | timedelta | None
+        replace: bool
+        rate: Rate | None
+        limit: Limit | None
+        keep: float | timedelta | None
 
 
 def queue(
@@ -252,7 +267,44 @@ async def expects_nodes_async(self: Owner) -> bool:
     return (await operations.run_async(nodes.listing(self))).expects_more
 
 
-def enqueue(
+if TYPE_CHECKING:
+
+    @overload
+    def enqueue(
+        self: Owner,
+        fn: Callable[[Unpack[Ts]], Coroutine[Any, Any, T]],
+        /,
+        *args: Unpack[Ts],
+        **options: Unpack[JobOptions],
+    ) -> Job[T]: ...
+
+    @overload
+    def enqueue(
+        self: Owner, fn: Callable[[Unpack[Ts]], T], /, *args: Unpack[Ts], **options: Unpack[JobOptions]
+    ) -> Job[T]: ...
+
+    @overload
+    def enqueue(
+        self: Owner,
+        fn: Callable[..., Coroutine[Any, Any, T]],
+        /,
+        *args: Any,
+        kwargs: Mapping[str, Any] | None,
+        **options: Unpack[JobOptions],
+    ) -> Job[T]: ...
+
+    @overload
+    def enqueue(
+        self: Owner,
+        fn: Callable[..., T],
+        /,
+        *args: Any,
+        kwargs: Mapping[str, Any] | None,
+        **options: Unpack[JobOptions],
+    ) -> Job[T]: ...
+
+
+def enqueue(  # type: ignore[misc]  # mypy cannot match `Ts` with `*args: Any`
     self: Owner,
     fn: Callable[..., object],
     /,
@@ -298,7 +350,44 @@ def enqueue(
     return operations.run(enqueuing.enqueue(self, fn, call, rules, {**task_options}))
 
 
-async def enqueue_async(
+if TYPE_CHECKING:
+
+    @overload
+    async def enqueue_async(
+        self: Owner,
+        fn: Callable[[Unpack[Ts]], Coroutine[Any, Any, T]],
+        /,
+        *args: Unpack[Ts],
+        **options: Unpack[JobOptions],
+    ) -> Job[T]: ...
+
+    @overload
+    async def enqueue_async(
+        self: Owner, fn: Callable[[Unpack[Ts]], T], /, *args: Unpack[Ts], **options: Unpack[JobOptions]
+    ) -> Job[T]: ...
+
+    @overload
+    async def enqueue_async(
+        self: Owner,
+        fn: Callable[..., Coroutine[Any, Any, T]],
+        /,
+        *args: Any,
+        kwargs: Mapping[str, Any] | None,
+        **options: Unpack[JobOptions],
+    ) -> Job[T]: ...
+
+    @overload
+    async def enqueue_async(
+        self: Owner,
+        fn: Callable[..., T],
+        /,
+        *args: Any,
+        kwargs: Mapping[str, Any] | None,
+        **options: Unpack[JobOptions],
+    ) -> Job[T]: ...
+
+
+async def enqueue_async(  # type: ignore[misc]
     self: Owner,
     fn: Callable[..., object],
     /,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import inspect
 import sys
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Mapping
 from concurrent.futures import Future
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeAlias, TypeVar, overload
 
 from ..._base.durations import checked_seconds
 from ..._session.threads.blocking import WaiterEvent
@@ -23,9 +23,19 @@ from .asked import Asked
 from .requests import request_of
 
 if TYPE_CHECKING:
+    import typing_extensions
     from typing_extensions import Unpack
 
     from ...options import Options
+
+    # Where the function does not tell a type, as for a lambda, mypy takes the default and pyright the bound.
+    A = typing_extensions.TypeVar("A", bound=Any, default=Any)
+    B = typing_extensions.TypeVar("B", bound=Any, default=Any)
+    C = typing_extensions.TypeVar("C", bound=Any, default=Any)
+    R = typing_extensions.TypeVar("R", default=Any)
+    #: An argument of a step. `Awaitable` stands for `Step`, which is not covariant. A container may have
+    #: steps anywhere, which no type can express.
+    Given: TypeAlias = A | Awaitable[A] | list[Any] | tuple[Any, ...] | dict[Any, Any]
 
 T = TypeVar("T")
 _CONTAINERS = frozenset({list, tuple, dict})
@@ -166,14 +176,102 @@ def _value(outcome: tuple[Any, BaseException | None]) -> Any:
     return outcome[0]
 
 
+if TYPE_CHECKING:
+
+    @overload
+    def step(
+        name: str, fn: Callable[[], Coroutine[Any, Any, R]], /, **options: Unpack[Options]
+    ) -> Step[R]: ...
+
+    @overload
+    def step(name: str, fn: Callable[[], R], /, **options: Unpack[Options]) -> Step[R]: ...
+
+    @overload
+    def step(
+        name: str, fn: Callable[[A], Coroutine[Any, Any, R]], a: Given[A], /, **options: Unpack[Options]
+    ) -> Step[R]: ...
+
+    @overload
+    def step(name: str, fn: Callable[[A], R], a: Given[A], /, **options: Unpack[Options]) -> Step[R]: ...
+
+    @overload
+    def step(
+        name: str,
+        fn: Callable[[A, B], Coroutine[Any, Any, R]],
+        a: Given[A],
+        b: Given[B],
+        /,
+        **options: Unpack[Options],
+    ) -> Step[R]: ...
+
+    @overload
+    def step(
+        name: str, fn: Callable[[A, B], R], a: Given[A], b: Given[B], /, **options: Unpack[Options]
+    ) -> Step[R]: ...
+
+    @overload
+    def step(
+        name: str,
+        fn: Callable[[A, B, C], Coroutine[Any, Any, R]],
+        a: Given[A],
+        b: Given[B],
+        c: Given[C],
+        /,
+        **options: Unpack[Options],
+    ) -> Step[R]: ...
+
+    @overload
+    def step(
+        name: str,
+        fn: Callable[[A, B, C], R],
+        a: Given[A],
+        b: Given[B],
+        c: Given[C],
+        /,
+        **options: Unpack[Options],
+    ) -> Step[R]: ...
+
+    @overload
+    def step(
+        name: str, fn: Callable[..., Coroutine[Any, Any, R]], a: Any, b: Any, c: Any, d: Any, /, *args: Any,
+        **options: Unpack[Options],
+    ) -> Step[R]: ...  # fmt: skip
+
+    @overload
+    def step(
+        name: str, fn: Callable[..., R], a: Any, b: Any, c: Any, d: Any, /, *args: Any,
+        **options: Unpack[Options],
+    ) -> Step[R]: ...  # fmt: skip
+
+    @overload
+    def step(
+        name: str,
+        fn: Callable[..., Coroutine[Any, Any, R]],
+        /,
+        *args: Any,
+        kwargs: Mapping[str, Any] | None,
+        **options: Unpack[Options],
+    ) -> Step[R]: ...
+
+    @overload
+    def step(
+        name: str,
+        fn: Callable[..., R],
+        /,
+        *args: Any,
+        kwargs: Mapping[str, Any] | None,
+        **options: Unpack[Options],
+    ) -> Step[R]: ...
+
+
 def step(
     name: str,
-    fn: Callable[..., T],
+    fn: Callable[..., Any],
     /,
     *args: Any,
     kwargs: Mapping[str, Any] | None = None,
     **task_options: Unpack[Options],
-) -> Step[T]:
+) -> Step[Any]:
     """Start `fn(*args, **kwargs)` as a step of the running job, and return without waiting for it.
 
     When the job runs again, a step that has ended gives its recorded value or error, and one that still runs

@@ -18,6 +18,7 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, TypeVar, overload
 
 if TYPE_CHECKING:
+    import concurrent.futures
     from typing import Concatenate
 
     from typing_extensions import TypedDict, Unpack
@@ -25,13 +26,14 @@ if TYPE_CHECKING:
     from ..._base.durations import Duration
     from ...future import Future
     from ...options import SwiftFunction
+    from ..endings import HasEnding
     from . import async_calls
     from .argument_types import ArgumentMissing, DaskCollection, Held
 
     A = TypeVar("A")
     B = TypeVar("B")
     C = TypeVar("C")
-    F = TypeVar("F", bound="Future[Any]")
+    F = TypeVar("F", bound="concurrent.futures.Future[Any] | HasEnding")
     P = ParamSpec("P")
     T = TypeVar("T")
 
@@ -50,14 +52,14 @@ if TYPE_CHECKING:
         not_done: set[F]
 
     def as_completed(fs: Iterable[F], timeout: Duration | None = None) -> Iterator[F]:
-        """Yield futures as they complete; see `concurrent.futures.as_completed`."""
+        """Yield futures and jobs as they complete; see `concurrent.futures.as_completed`."""
 
     def wait(
         fs: Iterable[F | DaskCollection] | DaskCollection,
         timeout: Duration | None = None,
         return_when: str = ...,
     ) -> Waited[F]:
-        """Wait for futures; see `concurrent.futures.wait`. A Dask collection stands for its parts."""
+        """Like `concurrent.futures.wait`, also for jobs. A Dask collection stands for its parts."""
 
     class Calls:
         """The signatures of `submit`, `submit_async` and `map`."""

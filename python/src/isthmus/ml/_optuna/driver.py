@@ -91,7 +91,7 @@ def _run_aside(loop: Callable[[], Any], interrupt: Callable[[], None]) -> None:
         try:
             running = aside.submit(contextvars.copy_context().run, loop)
             # Unlike `result`, this can be interrupted after Polars was imported.
-            isthmus.wait([running])  # type: ignore[list-item]
+            isthmus.wait([running])
             running.result()
         except BaseException:
             interrupt()
