@@ -80,6 +80,8 @@ class ActorRole(NamedTuple):
     is_unordered: bool = False
     #: The restart of executors whose code the actor keeps, in fresh executors. None for the latest.
     code: int | None = None
+    #: Whether the constructor was pickled earlier, so that later changes of classes must not follow it.
+    is_frozen: bool = False
 
     def fields(self) -> dict[str, FieldValue]:
         """The fields for the protocol."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 
 import numpy as np
 import pytest
@@ -84,6 +85,27 @@ def test_a_change_of_a_class_that_a_function_has_defined_counts(cluster):
     assert predict(cluster, cluster.put(Local())) == 1
     Local.offset = 2
     assert predict(cluster, cluster.put(Local())) == 2
+
+
+def test_a_pool_that_grows_keeps_the_classes_of_its_creation():
+    script = new_script()
+
+    class Holder:
+        def __init__(self, model):
+            self.model = model
+
+        def predict(self):
+            return self.model.predict(), os.getpid()
+
+    with Client(slots=2) as client:
+        future = client.put(script["Model"]())
+        script["factor"] = 3
+        with client.actor_pool(Holder, future, size=1) as pool:
+            pool.ready(WAIT)
+            script["factor"] = 4
+            pool.resize(2)
+            answers = {actor.predict().result(WAIT) for actor in pool.actors}
+    assert [prediction for prediction, _ in answers] == [3, 3]
 
 
 def test_an_executor_drops_the_classes_that_the_script_has_defined_again(cluster):

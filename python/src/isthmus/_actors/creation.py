@@ -123,8 +123,10 @@ class Recipe:
         return self._constructor
 
     def with_constructor(self, constructor: Callable[..., Any]) -> Recipe:
-        """The same request with another form of the same constructor."""
+        """The same request with the constructor as it was pickled, unless that has failed."""
         other = copy.copy(self)
+        role = self._of_host["role"]._replace(is_frozen=constructor is not self._constructor)
+        other._of_host = self._of_host | {"role": role}
         other._constructor = constructor
         return other
 

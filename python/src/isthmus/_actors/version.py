@@ -13,9 +13,10 @@ from typing import Any
 from isthmus_bridge.pickles.later import Later
 from isthmus_bridge.tasks import actors
 
+from .._protocol import wire
 from .._tasks.owner import engine_of
 from .._tasks.shipping.shipment import Code, of_engine
-from .._values.pickling.packing import pack
+from .._values.pickling.packing import class_listeners, pack
 from .creation import Recipe
 from .digest import digest_of
 from .serving import Serving
@@ -44,12 +45,11 @@ class Version:
         if self.recipe.about.is_swift:
             return self
         freeze = partial(_frozen, client)
-        return replace(
-            self,
-            recipe=self.recipe.with_constructor(freeze(self.recipe.constructor)),
-            args=tuple(map(freeze, self.args)),
-            kwargs={name: freeze(value) for name, value in self.kwargs.items()},
-        )
+        args = tuple(map(freeze, self.args))
+        kwargs = {name: freeze(value) for name, value in self.kwargs.items()}
+        has_futures = any(type(value) is not _Frozen for value in (*args, *kwargs.values()))
+        constructor = freeze(self.recipe.constructor, with_changed_classes=has_futures)
+        return replace(self, recipe=self.recipe.with_constructor(constructor), args=args, kwargs=kwargs)
 
     def first_actors(self, size: int, serving: Serving | None) -> list[Target]:
         """Start the actors of a new pool, except those that another process has made for the same name."""
@@ -84,15 +84,19 @@ class _Frozen(Later):
         return function(*arguments)(*args, **kwargs)
 
 
-def _frozen(client: Any, value: Any) -> Any:
+def _frozen(client: Any, value: Any, *, with_changed_classes: bool = False) -> Any:
     """The value itself if it has futures, or if it is a handle that only `submit` can send."""
+    engine = engine_of(client)
     try:
-        packed = pack(engine_of(client), value, bytearray)
+        packed = pack(engine, value, bytearray)
     except Exception:
         return value
     if packed.dependencies:
         return value
-    return _Frozen(partial(pickle.loads, buffers=list(map(pickle.PickleBuffer, packed.buffers))), packed.data)
+    data = packed.data
+    if with_changed_classes:
+        data = class_listeners[id(engine)].with_changed(engine, wire.Payload(wire.PICKLE, data, ())).data
+    return _Frozen(partial(pickle.loads, buffers=list(map(pickle.PickleBuffer, packed.buffers))), data)
 
 
 def present_code(client: Any) -> Code:

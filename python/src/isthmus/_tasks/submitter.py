@@ -263,7 +263,8 @@ class Submitter:
         if self._running is not None:
             _import_guard.check("submits tasks")
         if kind == wire.KIND_PYTHON and not flags and queued is None and not options.callee:
-            if dependencies and self._classes.sent:
+            role = options.given.role
+            if dependencies and self._classes.sent and not (role and role.is_frozen):
                 arguments = self._classes.with_changed(self.engine, arguments)
             arguments = self._in_folder(arguments, options.given, move)
         if hooks and not flags and kind != wire.KIND_COMMAND and queued is None:
