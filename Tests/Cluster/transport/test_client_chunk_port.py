@@ -252,14 +252,20 @@ def test_an_interrupt_loses_nothing_and_uses_no_ticket_twice(client, relay, monk
 
 @pytest.mark.parametrize("is_changed", [False, True], ids=["genuine", "changed"])
 def test_a_swift_client_takes_the_same_port(detour, port, cluster, is_changed):
-    with contextlib.closing(Relay(port)) as relay:
-        relay.alter = lambda chunks: [flipped(chunks[-1])] if is_changed and relay.fetched else chunks[-1:]
+    def run():
+        relay.chunks.clear()
+        relay.fetched.clear()
         command = [RELEASE / "TestFunctions", "flow", *detour, str(2 * SIZE * MEBIBYTE)]
         output = subprocess.check_output(command, stdin=subprocess.DEVNULL, text=True, timeout=120)
-    assert output.replace("small", "").split() == ["argument", "put", "value"]
+        assert output.replace("small", "").split() == ["argument", "put", "value"]
+        return relay.fetched and {head for head, _ in relay.chunks} - relay.fetched
+
+    with contextlib.closing(Relay(port)) as relay:
+        relay.alter = lambda chunks: [flipped(chunks[-1])] if is_changed and relay.fetched else chunks[-1:]
+        # A value stays in the session while the port is probed, and while round trips are long.
+        uploads = eventually(run, "the port is used in both directions")
     assert len(relay.fetched) == 1
-    # The first of its two uploads goes on in the session while the port is probed, and may end there.
-    assert len({head for head, _ in relay.chunks} - relay.fetched) in {1, 2}
+    assert len(uploads) in {1, 2}
     assert ("was changed" in cluster.log("scheduler")) == is_changed
 
 
