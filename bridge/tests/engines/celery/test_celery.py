@@ -60,16 +60,18 @@ def test_a_registered_task_is_a_function_of_its_own() -> None:
     assert b"shop.wrap" in (definition_by_name(task) or b"")
 
 
-# The task is refused unless the worker is back within 10 s.
+# The task is refused unless the worker is back within 10 s, which a new process may need for its start.
 @pytest.mark.timing
 @pytest.mark.engines("celery")
 def test_a_registered_task_that_was_given_up_does_not_run_later(
     client: TaskView, engine: Celery, shop: Any, tmp_path: Path
 ) -> None:
-    engine.kill("worker")
-    future = client.submit(shop.hold, str(tmp_path))
-    eventually(lambda: not engine.nodes(), "its first attempt is given up")
-    engine.start_again("worker")
+    engine.kill("worker", signal.SIGSTOP)
+    try:
+        future = client.submit(shop.hold, str(tmp_path))
+        eventually(lambda: not engine.nodes(), "its first attempt is given up")
+    finally:
+        engine.kill("worker", signal.SIGCONT)
     eventually(future.running, "the client knows that it runs")
     assert not future.cancel()
     (tmp_path / "gate").touch()
