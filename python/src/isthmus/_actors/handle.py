@@ -68,6 +68,7 @@ class ActorMethod(Generic[P, R]):
         @overload
         def __call__(self, a: Any, b: Future[Any] | Held, /, *args: Any, **kwargs: Any) -> Future[R]: ...
 
+        # This matches only if the method needs an argument, so that the first overloads have not matched.
         @overload
         def __call__(self, /) -> ArgumentMissing: ...  # type: ignore[overload-cannot-match]
 

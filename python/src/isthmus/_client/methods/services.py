@@ -387,7 +387,7 @@ if TYPE_CHECKING:
     ) -> Job[T]: ...
 
 
-async def enqueue_async(  # type: ignore[misc]
+async def enqueue_async(  # type: ignore[misc]  # mypy cannot match `Ts` with `*args: Any`
     self: Owner,
     fn: Callable[..., object],
     /,
